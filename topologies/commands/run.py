@@ -20,7 +20,8 @@ from topologies.spec.host_names import LOCAL_HOST
 from topologies.spec.overrides import apply_overrides
 from topologies.spec.yaml_reader import YamlDocument
 from topologies.testing.specs import TOPOLOGIES
-from topologies.testing.start import sandbox
+from topologies.testing.start import remove_abandoned_sandboxes, sandbox
+from topologies.throwaway.empty import empty_sandbox
 from topologies.throwaway.isolation import without_connection
 
 if TYPE_CHECKING:
@@ -39,6 +40,7 @@ FAULTS: dict[str, Callable[["Sandbox"], str]] = {
 }
 NETWORK_FAULTS = ("isolate-primary", "slow-link")
 """Faults that take effect only once a helper container has started."""
+EMPTY = "empty"
 WARM_UP_SECONDS = 0.5
 HOLD_SECONDS = 3.0
 STOP_SECONDS = 10.0
@@ -47,7 +49,9 @@ CANNOT_EXECUTE, NOT_FOUND, BY_SIGNAL = 126, 127, 128
 
 
 def main(
-    spec: Annotated[str, typer.Argument(metavar="SPEC", help="A spec file, or standalone, replication, sentinel or cluster.")],
+    spec: Annotated[
+        str, typer.Argument(metavar="SPEC", help="A spec file, or standalone, replication, sentinel, cluster or empty.")
+    ],
     command: Annotated[list[str], typer.Argument(metavar="-- COMMAND", help="What to run.")],
     fault: Annotated[str | None, typer.Option(metavar="NAME", help=f"While the command runs: {', '.join(FAULTS)}.")] = None,
     after: Annotated[
@@ -61,12 +65,15 @@ def main(
     """Start a sandbox, run a command with REDIS_URL and related variables, and remove the sandbox.
 
     The exit code is that of the command, or 20 if it succeeded but the fault did not reach it.
+    The sandbox `empty` has a temporary Pulumi backend in place of a stack, and removes the stacks that the command deploys there.
     """
     if fault is not None and fault not in FAULTS:
         raise UsageError(f"there is no fault {fault!r}; use {', '.join(FAULTS)}")
     if after is not None and fault is None:
         raise UsageError("--after says when the fault comes; add for example --fault crash-primary")
-    if spec not in TOPOLOGIES and not Path(spec).suffix and not Path(spec).exists():
+    if spec == EMPTY and (fault or settings):
+        raise UsageError("an empty sandbox has no stack for --fault or --set; name a spec file or a topology")
+    if spec not in (*TOPOLOGIES, EMPTY) and not Path(spec).suffix and not Path(spec).exists():
         raise UsageError(f"{spec!r} is no spec; begin with a spec file or a topology, as in `run cluster -- npm test`")
     if shutil.which(command[0]) is None:
         if os.sep in command[0] and Path(command[0]).exists():
@@ -74,6 +81,8 @@ def main(
             return CANNOT_EXECUTE
         _say(f"there is no program {command[0]!r}; for a shell line, write -- sh -c '…'")
         return NOT_FOUND
+    if spec == EMPTY:
+        return _run_in_empty_sandbox(command)
     with sandbox(spec, **_fields(settings or [])) as stack:
         _require_fit(fault, stack)
         if fault in NETWORK_FAULTS:  # build the image first, or the command could finish during the build
@@ -83,10 +92,8 @@ def main(
         from topologies.drills.first_use import FirstUse  # noqa: PLC0415 - loads the Redis client
 
         first_use = FirstUse(stack.access) if fault and after is None else None
-        try:
-            process = subprocess.Popen(command, env=without_connection(os.environ) | stack.env)
-        except OSError as error:
-            _say(f"{command[0]} cannot be run: {error.strerror}")
+        process = _start(command, without_connection(os.environ) | stack.env)
+        if process is None:
             return CANNOT_EXECUTE
         try:
             has_connected = first_use is None or first_use.wait(lambda: process.poll() is None)
@@ -98,6 +105,30 @@ def main(
         raise Undetermined(f"the command ended before {fault} took effect, so it proves nothing; let it run longer")
     if code == ExitCode.OK and not has_connected:
         raise Undetermined(f"the command was not seen to use Redis before {fault}, so it proves nothing; add --after SECONDS")
+    return _as_in_a_shell(code)
+
+
+def _run_in_empty_sandbox(command: list[str]) -> int:
+    remove_abandoned_sandboxes()
+    with empty_sandbox() as variables:
+        process = _start(command, without_connection(os.environ) | variables)
+        if process is None:
+            return CANNOT_EXECUTE
+        try:
+            return _as_in_a_shell(process.wait())
+        finally:
+            _stop(process)
+
+
+def _start(command: list[str], environment: dict[str, str]) -> subprocess.Popen[bytes] | None:
+    try:
+        return subprocess.Popen(command, env=environment)
+    except OSError as error:
+        _say(f"{command[0]} cannot be run: {error.strerror}")
+        return None
+
+
+def _as_in_a_shell(code: int) -> int:
     return code if code >= 0 else BY_SIGNAL - code
 
 

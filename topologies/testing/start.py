@@ -1,6 +1,7 @@
 """Starts a sandbox. It imports little, so that the containers start early."""
 
 import logging
+import shutil
 import tempfile
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
@@ -8,11 +9,11 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Unpack
 
 from topologies.docker.engine.docker_client import docker_client
-from topologies.docker.network.remote_engine import require_local_engine
 from topologies.errors import CheckFailed, Unreachable
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.testing.fields import SandboxFields
 from topologies.testing.specs import SpecSource, is_file, sandbox_spec
+from topologies.throwaway.empty import folder_of
 from topologies.throwaway.removal import abandoned_sandboxes, remove_sandbox
 from topologies.throwaway.stack import throwaway_stack
 
@@ -38,8 +39,7 @@ def sandbox(spec: SpecSource = None, /, **fields: Unpack[SandboxFields]) -> Iter
     """
     source = fields.pop("spec", spec)
     data = sandbox_spec(source, fields)
-    require_local_engine("a sandbox", DockerUnavailable)
-    _remove_abandoned()
+    remove_abandoned_sandboxes()
     with throwaway_stack(data, all_rights=not is_file(source)) as stack:
         from topologies.testing.running import Sandbox  # noqa: PLC0415 - loads the Redis client
 
@@ -57,7 +57,8 @@ def _ca_file(name: str) -> Path:
     return Path(tempfile.gettempdir()) / f"redis-{name}-ca.crt"
 
 
-def _remove_abandoned() -> None:
+def remove_abandoned_sandboxes() -> None:
+    """Remove what killed processes have left. Raises DockerUnavailable."""
     try:
         client = docker_client(LOCAL_HOST)
     except Unreachable as error:
@@ -67,5 +68,6 @@ def _remove_abandoned() -> None:
             try:
                 remove_sandbox(client, name)
                 _ca_file(name).unlink(missing_ok=True)
+                shutil.rmtree(folder_of(name), ignore_errors=True)
             except (CheckFailed, OSError) as error:  # a leftover does not block the new sandbox
                 log.warning("%s was left by a process that was killed: %s", name, error)

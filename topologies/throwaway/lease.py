@@ -5,15 +5,15 @@ volume, and all other containers watch that note (`lease.sh`). There is no heart
 keeps its stack. No container gets the Docker socket.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import closing, contextmanager
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from topologies.docker.containers.container import ROOT, ContainerDescription, Mount, create_container
+from topologies.docker.containers.container import ROOT, TEMPORARY, ContainerDescription, Mount, create_container
 from topologies.plan.config_files import CONFIG
-from topologies.plan.nodes import Plan
+from topologies.plan.nodes import CLIENT_IMAGE, Plan
 
 SCRIPT = Path(__file__).with_name("lease.sh")
 COMMAND = ("sh", f"{CONFIG}/{SCRIPT.name}")
@@ -43,10 +43,22 @@ def create_carrier(client: Any, plan: Plan) -> None:
     create_container(client, carrier)
 
 
+def create_lone_carrier(client: Any, labels: Mapping[str, str]) -> str:
+    """Create a carrier that no container watches, and return its id. It only shows other processes whether its owner lives."""
+    command = ["sh", "-c", SCRIPT.read_text(encoding="utf-8"), f"{TEMPORARY}/{SCRIPT.name}", "hold"]
+    carrier = ContainerDescription(image=CLIENT_IMAGE, command=command, labels=labels, open_stdin=True)
+    return str(create_container(client, carrier).id)
+
+
+def is_carrier(listed: Mapping[str, Any]) -> bool:
+    """Whether an object in a list of the Docker API is a container that holds a lease, or has held one."""
+    return str(listed.get("Command", "")).endswith(f"{SCRIPT.name} hold")
+
+
 @contextmanager
-def hold_lease(client: Any, plan: Plan) -> Iterator[None]:
+def hold_lease(client: Any, carrier: str) -> Iterator[None]:
     """Start the carrier and keep its stdin open."""
-    connection = client.api.attach_socket(plan.carrier, params={"stdin": 1, "stream": 1})
+    connection = client.api.attach_socket(carrier, params={"stdin": 1, "stream": 1})
     with closing(getattr(connection, "_response", connection)):  # docker's response owns the socket
-        client.api.start(plan.carrier)
+        client.api.start(carrier)
         yield

@@ -130,7 +130,7 @@ def _start(client: Any, pool: Executor, plan: Plan, held: ExitStack) -> Throwawa
         created.start()
 
     _finish(pool.submit(start, container) for container in first)
-    lease = pool.submit(held.enter_context, hold_lease(client, plan))
+    lease = pool.submit(held.enter_context, hold_lease(client, plan.carrier))
     others = [pool.submit(start, container) for container in containers if container not in first]
     from topologies.throwaway.ready import make_ready  # noqa: PLC0415 - slow, so it loads while Docker works
 

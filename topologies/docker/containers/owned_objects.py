@@ -24,6 +24,8 @@ STACK = "redis-topologies.for-stack"
 RUN = "redis-topologies.run"
 ENVIRONMENT = "REDIS_TOPOLOGIES_LABELS"
 """Labels as JSON for everything that Pulumi creates: how a temporary stack is marked."""
+ONLY_FOR_BACKEND = "REDIS_TOPOLOGIES_LABELS_BACKEND"
+"""Limits those labels to the stacks of one Pulumi backend, so that a real stack never gets them."""
 REMOVAL_SECONDS = 10.0
 """How long an object may still be in use, for example by a container that is just ending."""
 POLL_SECONDS = 0.2
@@ -52,6 +54,8 @@ def labels(purpose: str, stack: str) -> dict[str, str]:
 
 def inherited_labels() -> dict[str, str]:
     """The labels that the environment asks for; none for a stack of its own right."""
+    if os.environ.get(ONLY_FOR_BACKEND) not in (None, os.environ.get("PULUMI_BACKEND_URL")):
+        return {}
     found: dict[str, str] = json.loads(os.environ.get(ENVIRONMENT) or "{}")
     return found
 
@@ -75,9 +79,9 @@ def remove_own(client: Any, purpose: str, stack: str) -> list[OwnedObject]:
     return _remove(client, purpose, stack, lambda run: run == own)
 
 
-def remove_abandoned(client: Any, purpose: str, stack: str) -> list[OwnedObject]:
+def remove_abandoned(client: Any, purpose: str, stack: str, is_gone: Callable[[str], bool] | None = None) -> list[OwnedObject]:
     """Remove what dead runs have left; returns that. Raises CheckFailed when something cannot be removed."""
-    return _remove(client, purpose, stack, is_dead)
+    return _remove(client, purpose, stack, is_gone or is_dead)
 
 
 def remove_all(client: Any, purpose: str, stack: str) -> list[OwnedObject]:

@@ -43,6 +43,11 @@ def _backend_error(text: str, stack: str, backend: str) -> ToolkitError:
             f"help, delete the empty files *.attrs in the backend's folder. To prevent it, end the backend's URL with "
             f"{WITHOUT_METADATA}"
         )
+    if "PULUMI_ACCESS_TOKEN must be set" in text:
+        return Unreachable(
+            f"Pulumi looks for stack {stack} in {backend}, and has no login there; set PULUMI_BACKEND_URL to the backend that "
+            "has the stack, or run `pulumi login`"
+        )
     if "could not open bucket" in text or "connection refused" in text or "no such host" in text:
         return Unreachable(f"the Pulumi backend {backend} does not answer: {text}")
     return ToolkitError(f"Pulumi failed on stack {stack}: {text or 'it gave no reason'}")
