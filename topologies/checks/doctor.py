@@ -12,11 +12,14 @@ from docker.errors import DockerException
 
 from topologies.docker.containers import owned_objects
 from topologies.docker.containers.container import ContainerDescription, run_container
+from topologies.docker.engine.docker_cli import has_docker_command
 from topologies.docker.engine.docker_client import address_of, docker_client, is_local
 from topologies.docker.engine.exposure import exposure_warning, forwards_from_neighbours
 from topologies.docker.engine.http_proxy import has_proxy
 from topologies.docker.engine.kernel_settings import OVERCOMMIT, kernel_hints
+from topologies.docker.engine.location import is_engine_remote
 from topologies.docker.engine.snap import SNAP_PROBLEM, is_snap
+from topologies.docker.engine.tunnel import NoTunnel, tunnel_to
 from topologies.docker.engine.virtual_machine import shares_this_machine
 from topologies.docker.swarm.host_check import OLDEST_ENGINE
 from topologies.errors import ToolkitError, Unreachable
@@ -28,6 +31,7 @@ from topologies.stack.pulumi_cli import install
 from topologies.util.byte_sizes import format_bytes
 
 PURPOSE = "doctor"
+ANY_STACK = "a stack"
 ANSWER_SECONDS = 15
 NODE_IMAGES = tuple(f"{repository}:" for repository in (BUILT_REPOSITORY, *OFFICIAL_REPOSITORIES.values()))
 NEEDED_BYTES, ADVISED_BYTES = 1024**3, 5 * 1024**3
@@ -85,6 +89,9 @@ def _docker() -> Iterator[MachineCheck]:
     own = [name for name in names if name.startswith((*NODE_IMAGES, CLIENT_IMAGE))]
     yield MachineCheck("docker", Result.OK, f"version {info['ServerVersion']} answers at {address_of()}")
     yield from (MachineCheck("docker setup", Result.FAILED, text) for text in _setup_problems(info))
+    if not has_docker_command():
+        yield MachineCheck("docker command", Result.NOTE, "is not on PATH; only `cli`, `compose` and `init --from` need it")
+    yield from _way_to_nodes(CLIENT_IMAGE in own)
     yield from judge_options(info)
     yield from judge_exposure(info)
     yield from judge_proxy(info, os.environ)
@@ -99,7 +106,7 @@ def _docker() -> Iterator[MachineCheck]:
     except (ToolkitError, DockerException, OSError, ValueError) as error:
         yield from (MachineCheck(name, Result.UNKNOWN, str(error)) for name in ("kernel", "disk"))
     else:
-        yield from judge_host(info, resources, is_vm=is_local(address_of()) and not is_here)
+        yield from judge_host(info, resources, is_vm=not (is_here or is_engine_remote()))
 
 
 def _setup_problems(info: Mapping[str, Any]) -> Iterator[str]:
@@ -108,8 +115,21 @@ def _setup_problems(info: Mapping[str, Any]) -> Iterator[str]:
         yield f"the engine is too old; install Docker {'.'.join(map(str, OLDEST_ENGINE))} or newer"
     if is_snap(info):
         yield SNAP_PROBLEM
-    if shutil.which("docker") is None:
-        yield "the `docker` command is not on PATH, and backups need it; install Docker's command line"
+
+
+def _way_to_nodes(has_image: bool) -> Iterator[MachineCheck]:
+    """Try the tunnel, if nodes need one. This must not build its image."""
+    if not is_engine_remote():
+        return
+    way = "through a tunnel in the Docker API, because the engine has a loopback address of its own"
+    if not has_image:
+        yield MachineCheck("nodes", Result.NOTE, f"will be reached {way}; not tried yet, because it needs the image for drills")
+        return
+    try:
+        with tunnel_to(ANY_STACK):
+            yield MachineCheck("nodes", Result.OK, f"are reached {way}")
+    except NoTunnel as error:
+        yield MachineCheck("nodes", Result.FAILED, str(error))
 
 
 def judge_options(info: Mapping[str, Any]) -> Iterator[MachineCheck]:

@@ -43,8 +43,9 @@ from topologies.docker.containers.container import (
     remove_container,
 )
 from topologies.docker.engine.docker_client import docker_client
+from topologies.docker.engine.location import is_engine_remote
 from topologies.docker.images.server_command import server_command
-from topologies.docker.network.remote_engine import is_engine_remote, tunnel
+from topologies.docker.network.remote_engine import tunnel
 from topologies.errors import Unreachable
 from topologies.remedies import Remedy
 from topologies.servers.connect import is_redis_at, new_connection, open_client

@@ -8,7 +8,7 @@ from itertools import pairwise
 from typing import Any
 from urllib.parse import urlencode
 
-from topologies.docker.network.remote_engine import is_engine_remote
+from topologies.docker.engine.location import is_engine_remote
 from topologies.drills.judge.evaluate import Repetition
 from topologies.drills.judge.verdict import Check, Verdict, worst
 from topologies.monitoring.alerts import ALERTS, Alert, filled

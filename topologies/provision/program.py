@@ -16,6 +16,7 @@ from topologies.docker.engine.agent_engine import this_engine
 from topologies.docker.engine.docker_cli import require_no_other_context
 from topologies.docker.engine.docker_client import address_of, clients_of
 from topologies.docker.engine.docker_context import is_same_address
+from topologies.docker.network.direct_addresses import require_route_from_container
 from topologies.docker.volumes.data_volumes import create_data_volume
 from topologies.docker.volumes.host_folders import require_shared_folder
 from topologies.errors import InvalidInput, ToolkitError, Unreachable
@@ -130,6 +131,8 @@ def prepare_spec(spec: Spec, instance: Instance, is_deployed: bool = False) -> T
     pulumi.log.info(f"stack {stack}: {shape(spec)}; at most {format_bytes(update.plan.memory_total_bytes)} of memory")
 
     refuse(stack, *refusals(update))
+    if not (spec.network.publish or spec.hosts):
+        require_route_from_container(stack, update.plan.subnet)
     check_with_servers(update, clients)
     _announce_replacements(update)
     _prepare_folders(update.plan, clients, is_deployed)

@@ -3,7 +3,7 @@
 import logging
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from concurrent.futures import Executor, Future, ThreadPoolExecutor
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, nullcontext
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
@@ -15,9 +15,10 @@ from topologies.docker.containers.container import ContainerDescription, create_
 from topologies.docker.containers.node_description import node_description
 from topologies.docker.engine.docker_client import docker_client
 from topologies.docker.engine.exposure import forwards_from_neighbours
+from topologies.docker.engine.location import is_engine_remote
+from topologies.docker.engine.tunnel import tunnel_to
 from topologies.docker.images.engine_choice import with_engine
 from topologies.docker.images.provide import provide_image
-from topologies.docker.network.remote_engine import require_local_engine
 from topologies.docker.volumes.copy_to_volume import archive
 from topologies.endpoint.container import IMAGE as ENDPOINT_IMAGE
 from topologies.endpoint.container import endpoint_description
@@ -27,7 +28,7 @@ from topologies.plan import outputs
 from topologies.plan.certificates import NO_CERTIFICATES, NodeCertificates, certified_names
 from topologies.plan.config_files import CONFIG, shared_files, stack_files
 from topologies.plan.endpoints import planned_endpoints
-from topologies.plan.nodes import Plan, make_plan
+from topologies.plan.nodes import CLIENT_IMAGE, Plan, make_plan
 from topologies.security.acl_rules import DATA_NODES, user_names
 from topologies.security.password_generations import credentials
 from topologies.servers.tls_handshake import fingerprint
@@ -84,7 +85,6 @@ def throwaway_stack(
 
     Raises InvalidInput for the spec, and other ToolkitErrors.
     """
-    require_local_engine(f"a {purpose}")
     name = new_name(for_stack, purpose)
     checked = spec_from_data(isolated(spec), f"the spec of this {purpose}", name)
     labels = owned_objects.labels(purpose, for_stack or name)
@@ -96,6 +96,8 @@ def throwaway_stack(
             checked = checked.model_copy(update={"users": {**checked.users, APPLICATION_USER: DATA_NODES["admin"]}})
         if checked.endpoint:
             provide_image(client, ENDPOINT_IMAGE)  # a build must not begin while nodes wait for their lease
+        if is_engine_remote():
+            provide_image(client, CLIENT_IMAGE)
         if for_stack:
             remove_abandoned(client, purpose, for_stack)
         held.callback(_remove, client, name, purpose, for_stack or name, progress)
@@ -123,6 +125,7 @@ def _start(client: Any, pool: Executor, plan: Plan, held: ExitStack) -> Throwawa
 
     _finish(pool.submit(client.api.create_volume, name, labels=dict(labels)) for name, labels in volumes.items())
     files = pool.submit(_write_files, client, plan, secrets)
+    tunnel = pool.submit(held.enter_context, tunnel_to(plan.stack) if is_engine_remote() else nullcontext())
 
     def start(container: ContainerDescription) -> None:
         created = create_container(client, container)
@@ -134,7 +137,7 @@ def _start(client: Any, pool: Executor, plan: Plan, held: ExitStack) -> Throwawa
     others = [pool.submit(start, container) for container in containers if container not in first]
     from topologies.throwaway.ready import make_ready  # noqa: PLC0415 - slow, so it loads while Docker works
 
-    _finish([lease, *others])
+    _finish([lease, tunnel, *others])
     image_id = client.api.inspect_image(plan.image)["Id"]
     observation = make_ready(_access(plan, secrets, image_id, ""))
     version = " ".join(sorted({node.info.version for node in observation.nodes if node.info}))

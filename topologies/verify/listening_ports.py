@@ -5,13 +5,14 @@ import struct
 from pathlib import Path
 
 from topologies.docker.engine.docker_client import address_of
+from topologies.docker.engine.location import is_engine_remote
 
 LISTENING = "0A"
 
 
 def reads_this_machine() -> bool:
     """Whether the engine publishes ports on this machine, and /proc shows who listens."""
-    return address_of().startswith("unix://") and Path("/proc/net/tcp").exists()
+    return address_of().startswith("unix://") and not is_engine_remote() and Path("/proc/net/tcp").exists()
 
 
 def listeners(port: int) -> set[str]:

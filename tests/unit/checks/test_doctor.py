@@ -97,4 +97,4 @@ def test_a_missing_pulumi_fails_only_where_it_cannot_be_installed(examine, monke
 def test_the_docker_command_and_the_state_folder(examine):
     Path(os.environ["PATH"], "docker").unlink()
     Path(os.environ["XDG_STATE_HOME"]).touch()
-    assert examine() == (10, {"docker setup": "failed", "state": "failed"})
+    assert examine() == (10, {"docker command": "note", "state": "failed"})

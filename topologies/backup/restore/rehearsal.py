@@ -23,7 +23,7 @@ from topologies.backup.stack_backups import StackBackups
 from topologies.data.copy.copy_snapshots import CopyResult
 from topologies.docker.containers import owned_objects
 from topologies.docker.engine.docker_client import docker_client
-from topologies.docker.network.remote_engine import require_local_engine
+from topologies.docker.engine.tunnel import NoTunnel
 from topologies.errors import Busy, CheckFailed, ToolkitError, Undetermined
 from topologies.monitoring.operations import mark_operation
 from topologies.servers.application_client import application_client
@@ -71,7 +71,6 @@ def rehearse(backups: StackBackups, spec: Mapping[str, Any] | None, backup: str,
     The temporary stack is made from `spec`, as an inventory has it, or from the one in the backup. Raises CheckFailed when the
     restore fails, or takes longer than `backup.objectives.rto_seconds`, Busy while another rehearsal of the stack runs.
     """
-    require_local_engine("a rehearsal")  # a later refusal would be recorded as a failure of the backup
     manifest = run_job(backups, Show(backup))
 
     engine = backups.access.inventory.engine if spec and backups.access else None
@@ -100,7 +99,7 @@ def rehearse(backups: StackBackups, spec: Mapping[str, Any] | None, backup: str,
             limit = backups.settings.objectives.rto_seconds
             if limit and outcome["rto_seconds"] > limit:
                 raise CheckFailed(f"it took {outcome['rto_seconds']:.1f} s, backup.objectives.rto_seconds is {limit:g}")
-    except Busy:  # another rehearsal is running, which is no failure of this backup
+    except (Busy, NoTunnel):  # neither is a failure of this backup
         raise
     except ToolkitError as error:
         run_job(backups, Record(manifest.id, "rehearsal", "failed", {"reason": str(error)}))

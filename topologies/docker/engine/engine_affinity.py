@@ -25,6 +25,7 @@ from topologies.docker.engine.docker_context import (
     is_same_address,
     use_endpoint,
 )
+from topologies.docker.engine.tunnel import NoTunnel, reach_stack
 from topologies.errors import Unreachable
 from topologies.paths import state_folder
 from topologies.stack.stack import Stack
@@ -37,7 +38,10 @@ log = logging.getLogger(__name__)
 
 
 def on_its_engine(stack: S) -> S:
-    """Switch this process to the stack's engine, with a note if the user has selected another. Raises Unreachable."""
+    """Switch this process to the stack's engine, with a note if the user has selected another. Raises Unreachable.
+
+    The stack's nodes can then be reached from here, or a note says why not: some commands need no node.
+    """
     _follow(stack.name, lambda: stack.owner)
     return stack
 
@@ -52,6 +56,10 @@ def _follow(stack: str, owner: Callable[[], str]) -> None:
     if (own := engine_of(stack, owner)) != (chosen := chosen_endpoint()):
         print(f"note: {difference(stack, own, chosen)}; this command uses the stack's engine", file=sys.stderr, flush=True)
         use_endpoint(own)
+    try:
+        reach_stack(stack)
+    except NoTunnel as error:
+        print(f"note: {error!s}", file=sys.stderr, flush=True)
 
 
 def difference(stack: str, own: DockerEndpoint, chosen: DockerEndpoint) -> str:

@@ -95,6 +95,7 @@ def read_state(
 
     `address` is that of the engine on `docker_host`.
     """
+    is_chosen = address == LOCAL_HOST  # if it is remote, a tunnel needs the same ports on this machine
     address, api = address_of(address), client.api
     networks, info = api.networks(), client.info()
     bridges = {_bridge(entry) for entry in networks}
@@ -132,7 +133,7 @@ def read_state(
             for entry in (api.volumes().get("Volumes") or ())
         ),
         images={tag: entry["Id"] for entry in api.images() for tag in entry.get("RepoTags") or ()},
-        busy_ports=listening(ports) if is_local(address) else frozenset(),
+        busy_ports=listening(ports) if is_local(address) or is_chosen else frozenset(),
         routes=tuple(route for route in read_routes() if route.interface not in bridges) if is_local(address) else (),
         memory_bytes=int(info.get("MemTotal", 0)),
         cpus=0 if info.get("CpuCfsQuota") is False and "BuildahVersion" not in info else info.get("NCPU"),

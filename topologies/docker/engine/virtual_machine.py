@@ -3,15 +3,11 @@
 import os
 import sys
 from collections.abc import Mapping
-from contextlib import closing
-from functools import cache
 from typing import Any
 
-from topologies.docker.engine.docker_client import address_of, docker_client, is_local
-from topologies.errors import Unreachable
+from topologies.docker.engine.docker_client import address_of, is_local
+from topologies.docker.engine.location import engine_info, is_engine_remote
 from topologies.spec.host_names import LOCAL_HOST
-
-ANSWER_SECONDS = 5
 
 
 def shares_this_machine(info: Mapping[str, Any]) -> bool:
@@ -30,21 +26,13 @@ def runs_in_vm(host: str = LOCAL_HOST) -> bool:
     address = address_of(host)
     if not is_local(address):
         return False
-    info = _info(address)
+    info = engine_info(address)
     return not shares_this_machine(info) if info else sys.platform != "linux"
 
 
 def hides_containers() -> bool:
     """Whether programs on this machine reach the containers of its engine only through published ports."""
+    if is_engine_remote():
+        return True
     address = address_of()
-    return is_local(address) and (runs_in_vm() or "name=rootless" in (_info(address).get("SecurityOptions") or ()))
-
-
-@cache
-def _info(address: str) -> Mapping[str, Any]:
-    try:
-        with closing(docker_client(address, ANSWER_SECONDS)) as client:
-            info: Mapping[str, Any] = client.info()
-    except Unreachable:  # whatever needs the engine reports that
-        return {}
-    return info
+    return is_local(address) and (runs_in_vm() or "name=rootless" in (engine_info(address).get("SecurityOptions") or ()))

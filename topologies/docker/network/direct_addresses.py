@@ -14,6 +14,7 @@ from docker.errors import DockerException
 
 from topologies.docker.engine.docker_client import docker_client
 from topologies.docker.engine.host_network import read_routes
+from topologies.docker.engine.location import is_engine_remote, is_in_container
 from topologies.docker.engine.virtual_machine import hides_containers
 from topologies.errors import Unreachable
 from topologies.remedies import Message, Remedy, advised
@@ -56,6 +57,19 @@ def is_bridge_of_this_machine(inventory: Inventory) -> bool:
         log.info("showing the published ports, because the network %s cannot be inspected: %s", inventory.network.name, error)
         return False
     return interfaces == {f"br-{network['Id'][:BRIDGE_ID_LENGTH]}"}
+
+
+def require_route_from_container(stack: str, subnet: str) -> None:
+    """Raise Unreachable in a container that has no way to nodes which publish no port."""
+    if (
+        is_in_container()
+        and is_engine_remote()
+        and not any(route.subnet.overlaps(IPv4Network(subnet)) for route in read_routes())
+    ):
+        raise Unreachable(
+            f"stack {stack} publishes no port, and this command runs in a container outside its network {subnet}",
+            Remedy.UP(stack, "--set", "network.publish=true", when="to reach it through a tunnel"),
+        )
 
 
 def with_direct_addresses(connection: Mapping[str, Any], inventory: Inventory) -> dict[str, Any]:

@@ -1,4 +1,4 @@
-"""Reaches a server in a container when the Docker engine runs on another machine.
+"""Reaches a server that belongs to no stack when the Docker engine is remote. Stacks have `engine/tunnel.py`.
 
 Temporary servers publish their ports on the loopback address of the engine's machine, because they have no TLS. A tunnel through
 `docker exec` needs no open port there, and is as well protected as the connection to the engine.
@@ -11,11 +11,10 @@ import subprocess
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
-from ipaddress import ip_address
-from urllib.parse import urlsplit
 
-from topologies.docker.engine.docker_cli import docker_command
-from topologies.docker.engine.docker_client import SSH, address_of, is_local
+from topologies.docker.engine.docker_cli import exec_command
+from topologies.docker.engine.docker_client import address_of
+from topologies.docker.engine.location import is_engine_remote
 from topologies.errors import Unreachable
 
 log = logging.getLogger(__name__)
@@ -28,27 +27,19 @@ exec bash -c 'exec 3<>"/dev/tcp/127.0.0.1/$0" || exit; cat <&0 >&3 & cat <&3 & w
 """Connects stdin and stdout to the port $0, until either side closes. Debian images have bash, and Alpine images have nc."""
 
 
-def is_engine_remote() -> bool:
-    """Whether 127.0.0.1 means another machine to the chosen engine than to this process."""
-    address = address_of()
-    if is_local(address):
-        return False
-    try:
-        return address.startswith(SSH) or not ip_address(socket.gethostbyname(urlsplit(address).hostname or "")).is_loopback
-    except (OSError, ValueError):  # the name does not resolve, which the first request to the engine reports
-        return True
-
-
-def require_local_engine(subject: str, error: type[Unreachable] = Unreachable) -> None:
-    """Refuse work that connects to the engine's loopback ports. On this machine, the same ports may belong to a real stack."""
+def require_local_engine(subject: str) -> None:
+    """Refuse work that connects to loopback ports of the engine which belong to no stack, and so have no tunnel."""
     if is_engine_remote():
-        raise error(f"{subject} needs Docker on this machine, but DOCKER_HOST is {address_of()}; unset it, or run it there")
+        raise Unreachable(
+            f"{subject} needs Docker on this machine, but the engine at {address_of()} has a network of its own; run it on the "
+            "Docker host, or in a container with host networking there"
+        )
 
 
 @contextmanager
 def tunnel(container: str, port: int) -> Iterator[int]:
     """Yield a port on this machine's loopback address that leads to `port` in the container."""
-    command = [*docker_command(), "exec", "--interactive", container, "sh", "-c", CONNECT, str(port)]
+    command = [*exec_command(container), "sh", "-c", CONNECT, str(port)]
 
     class Connection(socketserver.BaseRequestHandler):
         def handle(self) -> None:

@@ -12,6 +12,7 @@ from topologies.docker.containers.owned_objects import inherited_labels
 from topologies.docker.engine.docker_client import clients_of, is_local
 from topologies.docker.engine.engine_state import EngineState, joined, read_state
 from topologies.docker.engine.host_network import has_address, listening
+from topologies.docker.engine.location import is_engine_remote
 from topologies.docker.network.free_addresses import ALL_PORTS
 from topologies.docker.volumes.volume_files import declared_maxmemory, with_existing_nodes, with_unused_volumes
 from topologies.plan.addresses import addressing_of, preferred_index
@@ -148,7 +149,7 @@ def _with_declared_ports(host: EngineState, plan: Plan) -> EngineState:
     if not is_local(host.address):
         return host
     address = plan.host_address(host.docker_host)
-    if plan.spec.network.publish and not has_address(address):
+    if plan.spec.network.publish and not is_engine_remote() and not has_address(address):
         host = dataclasses.replace(host, missing_address=address)
     declared_ports: set[int] = set()
     for node in plan.nodes:

@@ -12,12 +12,13 @@ from requests.utils import should_bypass_proxies
 from topologies.docker.engine.docker_context import DEFAULT_ADDRESS, chosen_endpoint
 from topologies.docker.engine.engine_affinity import difference, engine_of, record_engine
 from topologies.docker.engine.http_proxy import has_proxy, tcp_machine
+from topologies.docker.engine.tunnel import reach_stack
 from topologies.errors import InvalidInput
-from topologies.spec.fields.stack import Spec
+from topologies.spec.fields.stack import LOOPBACK, Spec
 
 
 def bind_to_engine(spec: Spec, stack: str, owner: str) -> None:
-    """Record the stack's engine. Raises ToolkitError when the provider would create containers on another one."""
+    """Record the stack's engine, and open a tunnel if it needs one. Raises ToolkitError if the provider would use another."""
     chosen = chosen_endpoint()
     if spec.hosts and not spec.backup.needs_agent:  # the stack has no objects on this environment's engine
         return
@@ -28,6 +29,8 @@ def bind_to_engine(spec: Spec, stack: str, owner: str) -> None:
             f"your Docker context leads to {chosen.address}, but Pulumi's provider ignores it and would use {DEFAULT_ADDRESS}; "
             f"{_remedy(chosen.address)}"
         )
+    if not spec.hosts and spec.network.publish and spec.network.address == LOOPBACK:
+        reach_stack(stack, is_coming=not pulumi.runtime.is_dry_run())
     if not pulumi.runtime.is_dry_run():
         try:
             record_engine(stack, owner)
