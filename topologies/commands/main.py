@@ -91,7 +91,9 @@ GROUPS = {
         "digest": Listed("Compute a fingerprint of all data.", ("--stack cluster",)),
     },
     "Test": {
-        "verify": Listed("Test that a running stack does what its spec declares.", ("--stack cluster",)),
+        "verify": Listed(
+            "Test that a stack does what its spec declares.", ("--stack cluster", "shop.yaml --drill crash-primary")
+        ),
         "drill": Listed(
             "Break a running stack under load, and report what it cost.", ("list", "run crash-primary --stack cluster")
         ),

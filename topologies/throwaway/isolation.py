@@ -42,6 +42,18 @@ def isolated(spec: Mapping[str, Any]) -> dict[str, Any]:
     return {**kept, "data": {"on_destroy": "delete"}}
 
 
+def left_out(spec: Mapping[str, Any]) -> list[str]:
+    """The sections and fields of a spec that `isolated` does not keep."""
+    given, kept = standard_spelling(spec), isolated(spec)
+    paths = []
+    for name, value in given.items():
+        if name not in kept:
+            paths.append(name)
+        elif isinstance(value, Mapping):
+            paths += [f"{name}.{field}" for field in value if kept[name].get(field) != value[field]]
+    return paths
+
+
 def without_connection(environment: Mapping[str, str]) -> dict[str, str]:
     """Drop inherited connection variables. No topology sets them all, so those of another stack could leak through."""
     return {name: value for name, value in environment.items() if name not in CONNECTION_VARIABLES}

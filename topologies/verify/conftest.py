@@ -5,14 +5,14 @@ The name of a test is public: `verify --json` prints it as the name of the check
 """
 
 import os
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
 import docker
 import pytest
 
-from topologies.checks.verify import ACCESS
+from topologies.checks.verify import ACCESS, CONNECTION
 from topologies.docker.engine.docker_client import clients_or_errors
 from topologies.errors import ToolkitError, Unreachable
 from topologies.health.observing.observation import observe_stack
@@ -123,9 +123,9 @@ def inventory(access: Access) -> Inventory:
 
 
 @pytest.fixture(scope="session")
-def connection(access: Access) -> dict[str, Any]:
+def connection(access: Access, pytestconfig: pytest.Config) -> Mapping[str, Any]:
     """The stack output `connection`."""
-    return origin_of(access).connection()
+    return pytestconfig.stash.get(CONNECTION, None) or origin_of(access).connection()
 
 
 @pytest.fixture(scope="session")

@@ -11,11 +11,12 @@ import docker
 from docker.errors import NotFound
 from testinfra.host import Host
 
-from topologies.errors import ToolkitError, Unreachable
+from topologies.errors import ToolkitError, Undetermined, Unreachable
 from topologies.servers.node_connections import Link
 from topologies.servers.replies import Reply, info_fields, items, pairs, text
 from topologies.servers.server_connection import Refused
 from topologies.stack.inventory import Access, NodeEntry
+from topologies.stack.ownership import THROWAWAY_OWNER
 from topologies.verify.container_shell import ContainerShell
 
 LABEL = "redis-topologies"
@@ -84,6 +85,10 @@ class Subject:
         return self.entry.name
 
     @property
+    def is_throwaway(self) -> bool:
+        return self.access.inventory.owner == THROWAWAY_OWNER
+
+    @property
     def engine(self) -> docker.DockerClient:
         """The Docker engine on the node's host. Raises Unreachable."""
         if isinstance(self._engine, Unreachable):
@@ -127,8 +132,14 @@ class Subject:
     def shell(self, script: str) -> str:
         """The output of a script inside the container; a failure includes its error output."""
         result = self.host.run(script)
+        if not self._shell.is_open and self._has_run_undisturbed():
+            raise Undetermined(f"Docker runs no command in {self.entry.container}: {result.stderr}")
         assert result.rc == 0, f"in {self.entry.container}: {script!r} ended with {result.rc}: {result.stderr or result.stdout}"
         return str(result.stdout)
+
+    def _has_run_undisturbed(self) -> bool:
+        state = self.look()["State"]
+        return bool(state["Status"] == "running" and state["StartedAt"] == self.inspection["State"]["StartedAt"])
 
     @cached_property
     def processes(self) -> tuple[Process, ...]:

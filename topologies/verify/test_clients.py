@@ -18,7 +18,9 @@ from redis.sentinel import Sentinel
 from topologies.checks.verify import HINT
 from topologies.docker.containers import owned_objects
 from topologies.docker.containers.container import TEMPORARY, ContainerDescription, run_command
+from topologies.docker.engine.api_process import DOCKER_FAILED
 from topologies.docker.network.direct_addresses import address_warning
+from topologies.errors import Undetermined
 from topologies.servers.connect import WITHOUT_STRICT_CHECKS
 from topologies.servers.node_connections import endpoint, inside_endpoint
 from topologies.stack.inventory import Inventory
@@ -93,7 +95,10 @@ def inside(inventory: Inventory, password: str, script: str) -> subprocess.Compl
         f"tls='{f'--tls --cacert {TEMPORARY}/ca.crt' if inventory.tls else ''}'\n"
         f"printf '%s' '{inventory.ca}' > {TEMPORARY}/ca.crt\n{script}\n"
     )
-    return subprocess.run(command, input=text, capture_output=True, text=True, timeout=SECONDS, check=False)
+    done = subprocess.run(command, input=text, capture_output=True, text=True, timeout=SECONDS, check=False)
+    if done.returncode == DOCKER_FAILED:
+        raise Undetermined(f"Docker starts no client in the network {inventory.network.name}: {done.stderr}")
+    return done
 
 
 def ask(user: str, host: str, port: int, words: str, cluster: bool = False) -> str:

@@ -75,7 +75,8 @@ def test_logs_are_bounded(node: Subject) -> None:
 def test_the_restart_policy_is_the_declared_one(node: Subject) -> None:
     spec = node.access.inventory.declared
     stays_down = spec.restart_policy == "never" and not node.entry.is_sentinel
-    assert node.limits["RestartPolicy"]["Name"] == ("no" if stays_down else "unless-stopped")
+    restarts = "on-failure" if node.is_throwaway else "unless-stopped"
+    assert node.limits["RestartPolicy"]["Name"] == ("no" if stays_down else restarts)
 
 
 def test_a_stop_waits_as_long_as_declared_before_it_kills(node: Subject) -> None:

@@ -13,7 +13,9 @@ def test_process_1_is_an_init_that_reaps_and_passes_signals_on(node: Subject) ->
 
 def test_exactly_one_server_runs_below_the_start_script(node: Subject) -> None:
     by_pid = {process.pid: process for process in node.processes}
-    assert by_pid[node.server.parent].parent == 1, f"{node.name}: {[(p.pid, p.parent, p.name) for p in node.processes]}"
+    script = by_pid[node.server.parent]
+    topmost = by_pid[script.parent] if node.is_throwaway else script  # the lease runs the start script
+    assert topmost.parent == 1, f"{node.name}: {[(p.pid, p.parent, p.name) for p in node.processes]}"
 
 
 def test_the_server_runs_as_the_declared_user_and_not_as_root(node: Subject) -> None:

@@ -3,15 +3,16 @@
 import json
 import os
 from pathlib import Path
+from xml.etree import ElementTree
 
 import pytest
+from docker.errors import APIError, NotFound
 
 from tests.live.harness import process_mark
 from tests.live.sweep import forsaken
 from tests.waiting import wait_until
-from topologies.checks.verify import CheckResult
-from topologies.commands.verify import exit_code
-from topologies.errors import ExitCode
+from topologies.checks.verify import CheckResult, Verification, is_obstacle, write_junit
+from topologies.errors import ExitCode, Unreachable
 from topologies.verify.subject import read_processes
 
 RECORD = (
@@ -35,13 +36,30 @@ def test_a_process_that_ended_while_it_was_read_is_left_out() -> None:
     assert read_processes(RECORD + "\x1e8\x1f\x1f\x1f\x1f\x1f\x1f") == read_processes(RECORD)
 
 
-def check(passed: bool) -> CheckResult:
-    return CheckResult("group", "a sentence", "node-1", passed, 0.1)
+@pytest.mark.parametrize(
+    ("results", "code", "problems"),
+    [
+        (["passed", "passed"], ExitCode.OK, []),
+        (["passed", "unknown"], ExitCode.UNKNOWN, ["error"]),
+        (["unknown", "failed"], ExitCode.MISSED, ["error", "failure"]),
+    ],
+)
+def test_the_worst_check_decides_the_exit_code_and_junit_has_each(tmp_path, results, code, problems) -> None:
+    checks = tuple(CheckResult("group", "a sentence", "node-1", result, 0.25, "<\x1b>") for result in results)
+    verification = Verification(None, checks, (), 1.5)
+    write_junit(verification, "shop", tmp_path)
+    suite = ElementTree.parse(tmp_path / "junit.xml").getroot()  # noqa: S314 - our own file
+    assert verification.exit_code == code
+    assert [float(element.get("time")) for element in (suite, *suite)] == [1.5, 0.25, 0.25]
+    assert [child.tag for case in suite for child in case] == problems
 
 
-def test_one_failed_check_decides_the_exit_code() -> None:
-    assert exit_code([check(True), check(True)]) == ExitCode.OK
-    assert exit_code([check(True), check(False)]) == ExitCode.MISSED
+@pytest.mark.parametrize(
+    ("error", "expected"),
+    [(APIError("forbidden"), True), (FileNotFoundError(), True), (NotFound("volume"), False), (Unreachable("a node"), False)],
+)
+def test_a_check_that_could_not_look_has_not_failed(error, expected) -> None:
+    assert is_obstacle(error) == expected
 
 
 def test_waiting_ends_as_soon_as_nothing_is_missing() -> None:

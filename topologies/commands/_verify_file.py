@@ -1,0 +1,111 @@
+"""`verify FILE`: a throwaway stack of that spec, its checks and its drills, with one folder of reports and one exit code."""
+
+import time
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+from topologies.checks.verify import Verification, check_stack, write_junit
+from topologies.commands._command import make_console
+from topologies.commands._spec_file import name_of_file
+from topologies.commands.drill import new_seed
+from topologies.drills.definition import Drill, find
+from topologies.drills.report import junit as drill_junit
+from topologies.drills.report.files import create_folder
+from topologies.drills.run_drills import DrillResult, run_unlocked, worst_exit_code
+from topologies.drills.runner import DrillRequest
+from topologies.drills.steady_state import STEADY_SECONDS
+from topologies.errors import ExitCode, InvalidInput, ToolkitError, UsageError
+from topologies.remedies import by_hand
+from topologies.stack.inventory import Access
+from topologies.testing.specs import read_for_sandbox
+from topologies.testing.start import remove_abandoned_sandboxes
+from topologies.throwaway.isolation import left_out
+from topologies.throwaway.stack import throwaway_stack
+from topologies.util import junit
+
+CHECKS = "verify"
+"""The folder of the checks' report, beside those of the drills."""
+
+
+@dataclass(frozen=True)
+class FileResult:
+    verification: Verification
+    left_out: Sequence[str]
+    drills: list[DrillResult] = field(default_factory=list)
+
+    @property
+    def exit_code(self) -> ExitCode:
+        return worst_exit_code([self.verification.exit_code, *(drill.exit_code for drill in self.drills)])
+
+
+def report_name(file: Path) -> str:
+    """The stack's name in reports. That of a sandbox would not do: CI services compare the results of jobs by their names."""
+    return name_of_file(str(file)) or "spec"
+
+
+def verify_file(file: Path, overrides: Mapping[str, str], drill_names: Sequence[str], folder: Path) -> FileResult:
+    """Raises ToolkitError if there can be no stack, after writing that into the report."""
+    name = report_name(file)
+    drills = [find(drill) for drill in dict.fromkeys(drill_names)]
+    for part in (CHECKS, *drill_names):
+        create_folder(folder / part)
+        (folder / part / junit.FILE).unlink(missing_ok=True)  # a runner may keep the folder of an earlier job
+    with _reporting_errors(name, CHECKS, folder):
+        spec, warnings = read_for_sandbox(file, overrides)
+        for drill in drills:
+            _require_fit(drill, spec)
+        for warning in warnings:
+            _say(f"{file}: warning: {warning.located}")
+        if omitted := left_out(spec):
+            _say(f"not verified, because a throwaway stack must not touch what they name: {', '.join(omitted)}")
+        remove_abandoned_sandboxes()
+        with throwaway_stack(spec, progress=_say) as stack:
+            result = FileResult(check_stack(stack.access, stack.connection), omitted)
+            write_junit(result.verification, name, folder / CHECKS)
+            for drill in drills:
+                result.drills.append(_run_drill(stack.access, drill, name, folder))
+                if result.drills[-1].is_interrupted:
+                    raise KeyboardInterrupt
+    return result
+
+
+def _require_fit(drill: Drill, spec: Mapping[str, Any]) -> None:
+    if spec["topology"] not in drill.topologies:
+        raise UsageError(f"{drill.name} is for {', '.join(drill.topologies)}, and this spec is {spec['topology']}")
+    if drill.on_topology(spec["topology"]).traits.needs_pulumi:
+        raise UsageError(
+            f"{drill.name} needs a stack that Pulumi has deployed",
+            by_hand("deploy one with up, in a shell of the sandbox `empty` if it must not stay, and run the drill there"),
+        )
+
+
+def _run_drill(access: Access, drill: Drill, name: str, folder: Path) -> DrillResult:
+    request = DrillRequest(drill, folder / drill.name, seed=new_seed(), check_roles=False, patience_seconds=STEADY_SECONDS)
+    try:
+        with _reporting_errors(name, drill.name, folder):
+            journal = run_unlocked(access, request, _say).model_copy(update={"stack": name})
+    except ToolkitError as error:
+        return DrillResult(request, refusal=error)
+    drill_junit.save(journal, request.directory)
+    return DrillResult(request, journal)
+
+
+@contextmanager
+def _reporting_errors(name: str, part: str, folder: Path) -> Iterator[None]:
+    """Write an error into the report of a part, which would otherwise be missing from the CI service's list of tests."""
+    started = time.monotonic()
+    try:
+        yield
+    except ToolkitError as error:
+        seconds = time.monotonic() - started
+        is_finding = isinstance(error, InvalidInput) or error.exit_code == ExitCode.MISSED
+        case = junit.Case(f"{part}.{name}", f"{part} can run", seconds, "failure" if is_finding else "error", str(error))
+        (folder / part / junit.FILE).write_text(junit.junit_xml(f"{part} on {name}", [case], seconds), encoding="utf-8")
+        raise
+
+
+def _say(text: str) -> None:
+    make_console(stderr=True).print(text, soft_wrap=True)
