@@ -1,4 +1,4 @@
-"""The fixture and marker `redis_sandbox`, and the fixture `redis_sandbox_factory`.
+"""The fixture and marker `redis_sandbox`, and the fixtures `redis_sandbox_factory` and `redis_nodes`.
 
 pytest imports this module at every start, so it imports nothing but pytest until a test uses a fixture.
 """
@@ -12,10 +12,14 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 if TYPE_CHECKING:
+    from testinfra.host import Host
+
     from topologies.testing.factory import SandboxFactory
     from topologies.testing.pool import SandboxPool
     from topologies.testing.running import Sandbox
 
+NODES = "redis_nodes"
+STACK = "--redis-stack"
 NAME = "redis_sandbox"
 AXES = ("topology", "engine", "tls")
 """Arguments of the marker that may be lists. The test then runs once for each combination."""
@@ -32,6 +36,7 @@ PRODUCTION_RIGHTS = (
 def pytest_addoption(parser: pytest.Parser) -> None:
     text = "skip tests that need redis_sandbox when Docker is not available, instead of failing them"
     parser.getgroup("redis-topologies").addoption("--redis-skip-without-docker", action="store_true", dest=SKIP, help=text)
+    parser.getgroup("redis-topologies").addoption(STACK, metavar="NAME", help=f"the deployed stack for the fixture {NODES}")
     parser.addini(SKIP, text, type="bool", default=False)
     parser.addini(KEEP, "how many different sandboxes each pytest process keeps running for later tests", default="4")
 
@@ -44,6 +49,8 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
+    if NODES in metafunc.fixturenames and NAME not in metafunc.fixturenames and not metafunc.config.getoption(STACK):
+        metafunc.fixturenames.append(NAME)
     if NAME not in metafunc.fixturenames:
         return
     fields = _fields(metafunc.definition)
@@ -88,6 +95,20 @@ def redis_sandbox_factory(pytestconfig: pytest.Config) -> Iterator["SandboxFacto
     with ExitStack() as held:
         pytestconfig.stash[FACTORY] = SandboxFactory(held, pytestconfig.rootpath, partial(_fail_or_skip, pytestconfig))
         yield pytestconfig.stash[FACTORY]
+
+
+@pytest.fixture
+def redis_nodes(request: pytest.FixtureRequest) -> Iterator[dict[str, "Host"]]:
+    """A testinfra host for each node, by its name: of the stack that --redis-stack names, or else of `redis_sandbox`."""
+    from topologies.testing.node_hosts import deployed_inventory, node_hosts  # noqa: PLC0415
+
+    if stack := request.config.getoption(STACK):
+        with _fail_or_skip(request.config):
+            inventory = deployed_inventory(stack)
+    else:
+        inventory = request.getfixturevalue(NAME).access.inventory
+    with node_hosts(inventory) as hosts:
+        yield hosts
 
 
 @contextmanager
