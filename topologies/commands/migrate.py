@@ -9,12 +9,12 @@ Sentinels with another password than their servers get it from REDIS_SENTINEL_PA
 import getpass
 import os
 import shlex
-import ssl
 import sys
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, replace
+from ipaddress import ip_address
 from pathlib import Path
 from typing import Annotated, get_args
 
@@ -31,26 +31,27 @@ from topologies.commands._command import (
     stack_of,
     stack_option,
 )
-from topologies.compose.project import choose_service, container_of, read_project
-from topologies.compose.service import server_of_service
+from topologies.commands._compose_service import service_address
+from topologies.compose.project import choose_service, read_project
 from topologies.docker.state.state_guard import current_access
-from topologies.errors import CheckFailed, InvalidInput, ToolkitError, Unreachable, UsageError
+from topologies.errors import CheckFailed, ToolkitError, Unreachable, UsageError
 from topologies.migration.abandon import abandon
+from topologies.migration.application_changes import application_changes, usage_changes
 from topologies.migration.copy_and_follow import copy_source, foresee_stack_problems
 from topologies.migration.cut_over import Switch, confirm, cut_over, go_back
 from topologies.migration.fitting_spec import FittingSpec, fitting_spec, unfit
-from topologies.migration.kept_password import application_changes, password_notes, with_kept_password
+from topologies.migration.kept_password import password_notes, with_kept_password
 from topologies.migration.module_obstacles import TargetModules
 from topologies.migration.obstacles import foresee_detours, foresee_refusals
 from topologies.migration.release import recorded_source
-from topologies.migration.source import Source, SourceAddress, find_source, system_certificates
+from topologies.migration.source import Source, SourceAddress, find_source
 from topologies.migration.source_facts import SourceFacts, read_facts
 from topologies.migration.source_flows import Status, Watch, now_ms
+from topologies.migration.source_login import PASSWORD, SENTINEL_PASSWORD, LoginFiles, read_login
 from topologies.migration.source_server import Login, SourceLoginRefused
 from topologies.migration.target import stack_as_source
 from topologies.provision.lifecycle.confirmation import confirm_replacing
-from topologies.remedies import Remedy
-from topologies.servers.connect import ForeignTls, foreign_encryption
+from topologies.remedies import Remedy, guide
 from topologies.spec.engine_versions import release
 from topologies.spec.fields.stack import Spec, TopologyName
 from topologies.stack.spec_project import SpecStack
@@ -58,13 +59,11 @@ from topologies.stack.stack import Stack
 from topologies.util.byte_sizes import format_bytes
 from topologies.util.plural import plural
 from topologies.util.progress import Report
-from topologies.util.user_files import read_pem, read_user_text
 
-PASSWORD = "REDIS_SOURCE_PASSWORD"  # noqa: S105 - the name of a variable
-SENTINEL_PASSWORD = "REDIS_SENTINEL_PASSWORD"  # noqa: S105 - the name of a variable
 STACK = "stack:"
 """Prefix of a --from value that names a stack."""
 COMPOSE = "compose:"
+NO_CHANGE = "nothing, by the commands that the source has served since its start"
 SECONDS_BETWEEN_LINES = 5.0
 
 app = new_app(help=__doc__)
@@ -86,26 +85,6 @@ CertificateOption = Annotated[
 KeyOption = Annotated[
     Path | None, typer.Option("--key", metavar="FILE", help="The key of the client certificate, unless it is in the same file.")
 ]
-
-
-@dataclass(frozen=True)
-class LoginFiles:
-    """The files that the command line names for the login at the source."""
-
-    password: Path | None
-    authority: Path | None
-    certificate: Path | None
-    key: Path | None
-
-    @property
-    def options(self) -> list[str]:
-        """The files as command-line options."""
-        named = {"--password-file": self.password, "--ca": self.authority, "--cert": self.certificate, "--key": self.key}
-        words = []
-        for option, path in named.items():
-            if path:
-                words += [option, str(path)]
-        return words
 
 
 @app.command()
@@ -155,7 +134,8 @@ def plan(
             console.print(f"wrote {path}:")
         sys.stdout.write(fitting.text)
     modules = target_modules(target, spec)
-    for note in (*notes, *foresee_detours(found, facts, modules)):
+    changes = [f"applications must change {change!s}" for change in usage_changes(facts, spec, stack)]
+    for note in (*notes, *changes, *foresee_detours(found, facts, modules)):
         console.print(f"- {note}", style="yellow")
     if refusals := [*foresee_refusals(found, facts, spec, modules)]:
         raise CheckFailed("\n  - ".join(("`run` would refuse this source:", *refusals)))
@@ -259,8 +239,9 @@ def run(
     make_console().print(
         f"stack {stack} holds what {found.primaries[0]} holds: {plural(compared.keys, 'key')} compared, after {seconds:.1f} s; "
         f"{status.changes:,} changes were passed on meanwhile\n{not_compared(keys, fields)}\n"
-        + "".join(f"applications must change {change}\n" for change in changes or ["nothing"])
-        + f"when your applications can reach the stack: `{Remedy.CUT_OVER(stack).command()}`"
+        + "".join(f"applications must change {change}\n" for change in changes or [NO_CHANGE])
+        + f"when your applications can reach the stack: `{Remedy.CUT_OVER(stack).command()}`",
+        soft_wrap=True,
     )
     if found.primaries[0].is_container:
         make_console().print(
@@ -347,58 +328,35 @@ def find(context: typer.Context, url: str, files: LoginFiles) -> Source:
     if url.startswith(STACK):
         name = url.removeprefix(STACK)  # not `stack_of`: the command stays on the Docker engine of the target
         return stack_as_source(project_of(context, name).stack(name).access())
-    address, known_password = _service(url.removeprefix(COMPOSE)) if url.startswith(COMPOSE) else (SourceAddress.parse(url), "")
-    login, sentinel_password = _login(address, files), os.environ.get(SENTINEL_PASSWORD, "")
+    if url.startswith(COMPOSE):
+        project = read_project()
+        address, known_password = service_address(project, choose_service(project, url.removeprefix(COMPOSE)))
+    else:
+        address, known_password = SourceAddress.parse(url), ""
+    login, sentinel_password = read_login(address, files), os.environ.get(SENTINEL_PASSWORD, "")
     login = replace(login, password=login.password or known_password)
     try:
         return find_source(address, login, sentinel_password)
     except SourceLoginRefused as error:
         if login.password or not sys.stdin.isatty():
             raise SourceLoginRefused(error, f"; set {PASSWORD}, or name a file with --password-file") from None
+    except Unreachable as error:
+        if not _may_be_a_container(address):
+            raise
+        hint = f". If it is a service of a Compose project, write --from {COMPOSE}SERVICE in that folder; see {guide('compose')}"
+        raise type(error)(error, hint) from None
     password = getpass.getpass(f"password for {address.host}:{address.port}: ")
     return find_source(address, replace(login, password=password), sentinel_password)
 
 
-def _service(name: str) -> tuple[SourceAddress, str]:
-    """The address of a Compose service, and its password if the project has that."""
-    project = read_project()
-    service = choose_service(project, name)
-    container = container_of(project, service)
-    if container is None:
-        raise Unreachable(f"the service {service} does not run; start it with `docker compose up --detach {service}`")
-    server = server_of_service(project, service)
-    return SourceAddress(container.name, server.port, "", False, "", is_container=True), server.password or ""
-
-
-def _login(address: SourceAddress, files: LoginFiles) -> Login:
-    password = _read(files.password, read_user_text).removesuffix("\n") if files.password else os.environ.get(PASSWORD, "")
-    if files.key and not files.certificate:
-        raise UsageError("--key is the key of a client certificate; name that with --cert")
-    if not address.is_encrypted:
-        if files.certificate:
-            raise UsageError("--cert is for a source with TLS; begin the address with rediss://")
-        return Login(address.user, password)
-    ca = _read(files.authority, read_pem) if files.authority else system_certificates()
-    certificate = "\n".join(_read(file, read_pem) for file in (files.certificate, files.key) if file)
-    _require_readable(ca, "", f"{files.authority or 'the list of trusted certificates'} holds no certificate in PEM form")
-    _require_readable(ca, certificate, "--cert and --key are not a certificate and its unencrypted key in PEM form")
-    return Login(address.user, password, ca, certificate, is_private_ca=files.authority is not None)
-
-
-def _require_readable(ca: str, certificate: str, problem: str) -> None:
+def _may_be_a_container(address: SourceAddress) -> bool:
+    """Whether the user has typed an address that perhaps only other containers reach: a private one, or a bare name."""
+    if address.is_container or address.is_encrypted:
+        return False
     try:
-        if not ca.strip():
-            raise InvalidInput(problem)
-        foreign_encryption(ca, ForeignTls(certificate))
-    except ssl.SSLError as error:
-        raise InvalidInput(f"{problem}: {error}") from None
-
-
-def _read(file: Path, reader: Callable[[Path], str]) -> str:
-    try:
-        return reader(file)
-    except (OSError, UnicodeDecodeError) as error:
-        raise InvalidInput(f"{file} cannot be read: {error}") from None
+        return ip_address(address.host).is_private
+    except ValueError:
+        return "." not in address.host
 
 
 @contextmanager

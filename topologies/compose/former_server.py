@@ -23,6 +23,10 @@ class FormerServer:
     """`directives` are in the order in which the server reads them. `fields` are those of a spec that its container implies.
 
     `unread` says which parts of its configuration are unknown, and `left_out` why a setting of its container is not carried.
+    `floating_image` is its image if only the tag suggests the version.
+
+    The rest is known only from a server that runs. `verified_password` is what it has accepted, or empty. `is_open`: it serves
+    all clients without a password. `app_commands` are the administrative commands that it has served.
     """
 
     engine: EngineName = "redis"
@@ -32,6 +36,10 @@ class FormerServer:
     fields: dict[str, Any] = field(default_factory=dict)
     unread: list[str] = field(default_factory=list)
     left_out: dict[str, str] = field(default_factory=dict)
+    floating_image: str = ""
+    verified_password: str | None = field(default=None, repr=False)
+    is_open: bool = False
+    app_commands: Sequence[str] = ()
 
     def value(self, name: str, default: str = "") -> str:
         """The value that counts, which is the last one."""
@@ -44,7 +52,9 @@ class FormerServer:
 
     @property
     def password(self) -> str | None:
-        """Empty if clients need none, and None if that is not known."""
+        """Empty if its configuration names none, and None if that is not known."""
+        if self.verified_password is not None:
+            return self.verified_password or None
         if self.value("aclfile") or any(name == "user" and words[:1] == ["default"] for name, words in self.directives):
             return None
         return self.value("requirepass") or (None if self.unread else "")

@@ -7,14 +7,16 @@ from pathlib import Path, PurePosixPath
 from typing import Any
 
 from topologies.compose.former_server import FormerServer, ReadFile, read_if_present
-from topologies.compose.project import SERVER_IMAGE, SERVER_PROGRAM, ComposeProject
+from topologies.compose.project import SERVER_IMAGE, SERVER_PROGRAM, ComposeProject, resolve
 from topologies.compose.shell_command import server_command
-from topologies.spec.engine_candidates import guess_engine
+from topologies.errors import InvalidInput
+from topologies.spec.engine_candidates import guess_engine, has_floating_tag
 
 SHELLS = ("sh", "bash", "ash", "dash")
 OFFICIAL_IMAGE = re.compile(
     r"(?:.*/library/|[^/]+\.[^/]+/)?(?:library/)?redis(?:[:@].*)?|(?:.*/)?valkey/valkey(?:-bundle)?(?:[:@].*)?"
 )
+PASSWORD_VARIABLE = re.compile(r"(?:REDIS|VALKEY)\w*_(?:PASS|PASSWORD|AUTH)")
 BITNAMI_VARIABLES = {
     "PASSWORD": "requirepass",
     "PORT_NUMBER": "port",
@@ -40,13 +42,58 @@ REASONS = {
 
 
 def server_of_service(project: ComposeProject, name: str) -> FormerServer:
+    """The server as the project's files describe it."""
     service = project.services[name]
+    return _read_service(service, partial(_mounted_file, project, service))
+
+
+def likely_passwords(project: ComposeProject, name: str, container: Any) -> list[str]:
+    """The passwords that a running service may have, best first. Only its server can tell which one is right.
+
+    The container has the values that variables had at its start, and the command and the files of its image. Variables such as
+    REDIS_PASSWORD come last, for start scripts that cannot be read.
+    """
+    service = project.services[name]
+    config = container.attrs["Config"]
+    variables = dict(entry.partition("=")[::2] for entry in config["Env"] or ())
+    entrypoint = config["Entrypoint"] if service.get("entrypoint") or "build" in service else ()
+    started = {
+        "image": service.get("image", ""),
+        "entrypoint": [_escaped(word) for word in entrypoint or ()],
+        "command": [_escaped(word) for word in config["Cmd"] or ()],
+        "environment": {key: _escaped(value) for key, value in variables.items()},
+    }
+    passwords = [
+        _read_service(started, partial(_file_in_container, container)).password,
+        server_of_service(project, name).password,
+        *(value for key, value in variables.items() if PASSWORD_VARIABLE.fullmatch(key)),
+    ]
+    return [password for password in passwords if password]
+
+
+def require_password_variables(project: ComposeProject, name: str) -> None:
+    """Raise InvalidInput if the service's password depends on a variable that is not set."""
+    password = server_of_service(project, name).password
+    passed_through = [key for key, value in (project.services[name].get("environment") or {}).items() if value is None]
+    for variable in sorted({*project.unset, *passed_through}):
+        try:
+            with_value = resolve(project.files, env_files=project.env_files, variables={variable: "1"})
+        except InvalidInput:  # it is part of a path or of a number
+            continue
+        if server_of_service(with_value, name).password != password:
+            raise InvalidInput(
+                f"the password of the service {name} depends on the variable {variable}, which is not set; export it, or name "
+                "its file in COMPOSE_ENV_FILES"
+            )
+
+
+def _read_service(service: Mapping[str, Any], read: ReadFile) -> FormerServer:
     image = service.get("image", "")
     engine, version = guess_engine(image)
     server = FormerServer(engine or "redis", version if SERVER_IMAGE.fullmatch(image) else "")
+    server.floating_image = image if SERVER_IMAGE.fullmatch(image) and has_floating_tag(image) else ""
     variables = {key: _text(value) for key, value in (service.get("environment") or {}).items() if value is not None}
     words = [_text(word) for word in (*(service.get("entrypoint") or ()), *(service.get("command") or ()))]
-    read = partial(_mounted_file, project, service)
     unused = dict(variables)
     if "build" in service:
         server.unread.append("its Dockerfile")
@@ -64,18 +111,16 @@ def server_of_service(project: ComposeProject, name: str) -> FormerServer:
     for key in unused:
         if key.startswith(("REDIS_", "VALKEY_")) and key not in " ".join(words):
             server.left_out[key] = "the official image ignores it" if OFFICIAL_IMAGE.fullmatch(image) else "it is not known"
-    if not server.value("requirepass"):
-        server.unread += [f"the unset variable {key}" for key in project.unset if _may_be_password(key, words)]
     _read_container(server, service)
     return server
 
 
-def _may_be_password(variable: str, words: list[str]) -> bool:
-    return "requirepass" in " ".join(words) and bool(re.search("REDIS|VALKEY|CACHE", variable))
-
-
 def _text(value: object) -> str:
     return str(value).replace("$$", "$")
+
+
+def _escaped(text: str) -> str:
+    return text.replace("$", "$$")
 
 
 def _arguments(words: list[str], variables: Mapping[str, str], read: ReadFile) -> list[str]:
@@ -148,3 +193,10 @@ def _mounted_file(project: ComposeProject, service: Mapping[str, Any], path: str
             is_bound = mount["type"] == "bind"
             return read_if_present(Path(_text(mount["source"]), inside.relative_to(mount["target"]))) if is_bound else None
     return None
+
+
+def _file_in_container(container: Any, path: str) -> str | None:
+    if container.status != "running":
+        return None
+    code, content = container.exec_run(["cat", "--", path], stderr=False)
+    return None if code else content.decode(errors="replace")

@@ -6,11 +6,12 @@ from typing import Any
 
 import yaml
 
-from topologies.migration.module_obstacles import entry_like_source
+from topologies.migration.module_obstacles import module_entries
+from topologies.migration.served import allowed_by, changed_parameters, needed_app_commands
 from topologies.migration.source import no_return_to
 from topologies.migration.source_facts import OFTEN_DISABLED, SourceFacts
 from topologies.security.acl_rules import DATA_NODES
-from topologies.spec.acl_syntax import allowed_commands, read_rules
+from topologies.spec.app_commands import exposure_notes
 from topologies.spec.engine_versions import (
     UNRECORDED_VERSIONS,
     reads_data_of,
@@ -19,12 +20,10 @@ from topologies.spec.engine_versions import (
     version_key,
     version_notes,
 )
-from topologies.spec.fields.engine import ALL_MODULES
 from topologies.spec.fields.stack import ReplicationSpec, Spec
 from topologies.spec.load import parse_spec
-from topologies.spec.modules.known import BUNDLED, KNOWN
+from topologies.spec.modules.known import BUNDLED
 from topologies.spec.server_commands import command_categories
-from topologies.spec.server_parameters import OWNED, parameter_defaults
 from topologies.spec.user_names import APPLICATION_USER, DEFAULT_USER, SERVICE_USERS
 from topologies.stack.inventory import DEFAULT_DATABASES
 from topologies.util.byte_sizes import MIB, write_bytes
@@ -42,8 +41,6 @@ SEVERAL_KEYS = frozenset(
     }
 )  # fmt: skip
 """Commands that a cluster refuses unless all their keys are in one slot."""
-HOST_PARAMETERS = ("io-threads", "oom-score-adj", "oom-score-adj-values", "server-cpulist", "bio-cpulist", "syslog", "unixsocket")
-"""Beginnings of parameters that belong to the machine of the source."""
 
 
 @dataclass(frozen=True)
@@ -68,16 +65,19 @@ def fitting_spec(facts: SourceFacts, topology: str | None = None) -> FittingSpec
     if topology == "sentinel":
         data["endpoint"] = {}
     data["engine"] = _engine(facts)
-    if entries := [entry for module in KNOWN if (entry := entry_like_source(module, facts)) != module.short_name]:
-        data["engine"] |= {"modules": [ALL_MODULES, *entries]}
+    if entries := module_entries(facts):
+        data["engine"] |= {"modules": entries}
     total = int(facts.config.get("maxmemory") or 0) * facts.shards or facts.data_bytes * ROOM
     full = facts.data_bytes // shards + (0 if topology == "standalone" else ReplicationSpec().backlog)  # it counts as used memory
     each = max(SMALLEST_BYTES, -(-max(total // shards, full) // MIB) * MIB)
     data["memory"] = {"maxmemory": write_bytes(each), "eviction": facts.config.get("maxmemory-policy") or "noeviction"}
     data |= _persistence(facts.config)
     notes = [*_memory_note(facts, each, shards)]
+    if commands := needed_app_commands(facts):
+        data["app_commands"] = commands
+        notes += exposure_notes(commands)
     users = {n: rules for n, rules in facts.users.items() if n not in (DEFAULT_USER, APPLICATION_USER, *SERVICE_USERS)}
-    for section, wanted in (("users", users), ("parameters", _parameters(facts, data["engine"], topology))):
+    for section, wanted in (("users", users), ("parameters", _parameters(facts, topology))):
         accepted = {}
         for name, value in wanted.items():
             if problem := _problem({**data, section: {name: value}}, f"{section}.{name}"):
@@ -144,8 +144,7 @@ def _no_longer_disabled(facts: SourceFacts, spec: Spec) -> Iterator[str]:
     categories = command_categories(spec.engine.name, spec.engine.versions_to_check[0])
 
     def allowed(rules: str) -> set[str]:
-        names = (name for rights in read_rules(rules) for name in allowed_commands(rights.commands, categories))
-        return {name.partition("|")[0] for name in names if not name.endswith("|help")}
+        return {name.partition("|")[0] for name in allowed_by(rules, categories) if not name.endswith("|help")}
 
     rules = {APPLICATION_USER: DATA_NODES[APPLICATION_USER], **spec.users}
     if facts.disabled:
@@ -180,16 +179,8 @@ def _persistence(config: Mapping[str, str]) -> dict[str, Any]:
     return {} if fsync == "everysec" else {"persistence": {"aof": {"fsync": fsync}}}
 
 
-def _parameters(facts: SourceFacts, engine: Mapping[str, str], topology: str) -> dict[str, Any]:
-    """Parameters with another value than the source's own engine gives them, as far as that is on record."""
-    usual = parameter_defaults(facts.engine, facts.major_minor) or parameter_defaults(
-        engine["name"], engine.get("version", UNRECORDED_VERSIONS[engine["name"]])
-    )
-    found: dict[str, Any] = {
-        name: value
-        for name, value in sorted(facts.config.items())
-        if name in usual and value != usual[name] and name not in OWNED and not name.startswith((*HOST_PARAMETERS, "tls-"))
-    }
+def _parameters(facts: SourceFacts, topology: str) -> dict[str, Any]:
+    found: dict[str, Any] = changed_parameters(facts)
     needed = max(facts.keys, default=0) + 1
     if topology != "cluster" and needed > DEFAULT_DATABASES:
         found["databases"] = needed

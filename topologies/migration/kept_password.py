@@ -4,9 +4,8 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from topologies.errors import UsageError
-from topologies.migration.source import Source
 from topologies.migration.source_server import Login
-from topologies.remedies import Message, Remedy, advised, guide
+from topologies.remedies import guide
 from topologies.spec.user_names import APPLICATION_USER, DEFAULT_USER
 from topologies.stack.inventory import Access
 
@@ -40,21 +39,6 @@ def password_notes(spec: Mapping[str, Any], login: Login) -> Iterator[str]:
             f"these users get new passwords, because the source shows only hashes: {', '.join(others)}. To keep theirs, name "
             f"them in `passwords` ({guide('passwords')})"
         )
-
-
-def application_changes(source: Source, access: Access) -> Iterator[str | Message]:
-    """What applications must change at the cut-over, if they log in to the source as the migration does."""
-    inventory, login = access.inventory, source.login
-    if inventory.topology == "cluster" and source.topology != "cluster":
-        yield "the client, to one for clusters"
-    elif inventory.topology == "sentinel" and source.topology != "sentinel" and not inventory.endpoints:
-        yield advised("the client, to one for Sentinel", Remedy.UP(inventory.stack, "--set", "endpoint={}", when="to keep it"))
-    if not login.ca and not inventory.declared.tls.accepts_plaintext:
-        yield "the connection, to TLS"
-    if not accepts_login_of(access, login):
-        yield "the user name and password"
-    if not source.primaries[0].is_container:
-        yield advised("the address", Remedy.CONNECTION(inventory.stack, when="to see it"))
 
 
 def accepts_login_of(access: Access, login: Login) -> bool:

@@ -22,9 +22,9 @@ from topologies.errors import CheckFailed, ToolkitError, Unreachable
 from topologies.migration.module_obstacles import ask_each
 from topologies.migration.notifications import PROBE, Events, require_notifications
 from topologies.migration.obstacles import require_no_functions
+from topologies.migration.probes import count_calls
 from topologies.migration.relay import LOOPBACK, MIRROR, POLL_SECONDS, Relay, find_relays, start_relays
 from topologies.migration.source import Source
-from topologies.migration.source_facts import count_calls
 from topologies.migration.source_server import TIMEOUTS, Login, SourceServer, binary_client, binary_connection
 from topologies.migration.stream_commands import Key, by_database
 from topologies.servers.replies import databases_with_keys, info_fields, slots_in

@@ -80,6 +80,12 @@ def entry_like_source(module: Module, facts: SourceFacts) -> str:
     return " ".join((module.short_name, *(word for pair in settings.items() for word in pair)))
 
 
+def module_entries(facts: SourceFacts) -> list[str]:
+    """The value of `engine.modules` with the source's settings for writes; empty if it has none. Pure."""
+    entries = [entry for module in KNOWN if (entry := entry_like_source(module, facts)) != module.short_name]
+    return [ALL_MODULES, *entries] if entries else []
+
+
 def state_obstacles(source: Source, facts: SourceFacts, target: TargetModules) -> Iterator[str]:
     """Search indexes and compaction rules that the target cannot hold."""
     if facts.indexes and not known.is_loaded(known.SEARCH, target.names):

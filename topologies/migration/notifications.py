@@ -10,11 +10,11 @@ import redis
 from redis.crc import key_slot
 
 from topologies.errors import CheckFailed, Unreachable
+from topologies.migration.probes import probe_settings
 from topologies.migration.source import Source
 from topologies.migration.source_server import TIMEOUTS, Login, SourceConnection, SourceServer, binary_client
 from topologies.servers.connect import take_connection
 from topologies.servers.replication_stream import CHUNK_BYTES
-from topologies.servers.replies import pairs
 from topologies.servers.resp import packed
 from topologies.servers.server_connection import Refused
 
@@ -108,10 +108,10 @@ def _counts_commands(connection: SourceConnection) -> bool:
 
 def _is_switched_on(connection: SourceConnection) -> bool | None:
     """Whether notify-keyspace-events enables all needed events; None if the server hides the setting."""
-    with suppress(Refused):
-        if (flags := pairs(connection.ask("CONFIG", "GET", PARAMETER)).get(PARAMETER)) is not None:
-            return "K" in str(flags) and ("A" in str(flags) or {*str(flags)} >= ALL_KINDS)
-    return None
+    flags = (probe_settings(connection, PARAMETER).parameters or {}).get(PARAMETER)
+    if flags is None:
+        return None
+    return "K" in flags and ("A" in flags or {*flags} >= ALL_KINDS)
 
 
 def _probe_key(server: SourceServer) -> str:

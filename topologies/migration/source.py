@@ -9,10 +9,11 @@ from typing import Any, Literal, Self
 from urllib.parse import unquote, urlsplit
 
 from topologies.errors import CheckFailed, InvalidInput, NotOurs, Unreachable, UsageError
+from topologies.migration.probes import probe_settings
 from topologies.migration.source_server import Login, SourceConnection, SourceLoginRefused, SourceServer, WrongCertificateName
 from topologies.servers.closed_for_restore import MIGRATION
 from topologies.servers.connect import ANY_NAME
-from topologies.servers.replies import cluster_nodes, items, keys_by_database, pairs, sentinel_entry, text
+from topologies.servers.replies import cluster_nodes, items, keys_by_database, sentinel_entry, text
 from topologies.servers.server_connection import Refused
 from topologies.spec.engine_versions import version_key
 from topologies.spec.ports_and_subnets import DATA_PORT
@@ -306,8 +307,8 @@ def _databases(server: SourceServer, fields: Mapping[str, str], login: Login, pa
     """The server's database count. If CONFIG GET is refused, it is inferred from SELECT and the databases in use."""
     used = max(keys_by_database(fields), default=0) + 1
     with SourceConnection(server, login) as connection:
-        with suppress(Refused):
-            return max(used, int(str(pairs(connection.ask("CONFIG", "GET", parameter)).get(parameter, 0))))
+        if (parameters := probe_settings(connection, parameter).parameters) is not None:
+            return max(used, int(parameters.get(parameter, 0)))
         with suppress(Refused):
             connection.ask("SELECT", DEFAULT_DATABASES - 1)
             return max(used, DEFAULT_DATABASES)

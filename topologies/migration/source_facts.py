@@ -5,15 +5,19 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 
+from topologies.migration.module_calls import calls_of_modules
+from topologies.migration.probes import calls_without_probes, probe_settings
 from topologies.migration.source import Source
 from topologies.migration.source_server import SourceConnection
-from topologies.servers.replies import Reply, data_memory_bytes, info_fields, items, keys_by_database, pairs, text
+from topologies.servers.replies import data_memory_bytes, info_fields, items, keys_by_database, text
 from topologies.servers.server_connection import Refused
 from topologies.spec.modules.known import module_versions
 
 EXPIRING_FIELDS = ("subexpiry", "keys_with_volatile_items")
 """How Redis and Valkey count the hashes with fields that expire, in INFO keyspace."""
 HIDDEN_INDEXES = "its Search indexes"
+HIDDEN_CALLS = "its command statistics"
+HIDDEN_PARAMETERS = "its parameters"
 OFTEN_DISABLED = (
     "bgrewriteaof", "bgsave", "client", "config", "debug", "del", "eval", "evalsha", "flushall", "flushdb", "keys", "migrate",
     "module", "monitor", "pexpire", "rename", "replicaof", "restore", "save", "script", "shutdown", "slaveof", "sort", "spop",
@@ -26,8 +30,9 @@ OFTEN_DISABLED = (
 class SourceFacts:
     """What all primaries of a source have together; `maxmemory` and `config` are those of the first one.
 
-    `calls` counts commands since the server started. `users` maps names to their ACL rules, without passwords. `hidden` names
-    what this login may not read. `expiring_fields` counts hashes with fields that expire, and `scripts` cached Lua scripts.
+    `calls` counts commands since the server started, without our probes. `users` maps names to their ACL rules, without
+    passwords. `hidden` names what this login may not read. `expiring_fields` counts hashes with fields that expire, and
+    `scripts` cached Lua scripts.
     `disabled` are those of OFTEN_DISABLED that the source has removed or renamed. `module_versions` leaves out modules that
     store nothing, and vector sets. `module_arguments` is None where they are hidden, and `indexes` are those of Search.
     """
@@ -49,6 +54,8 @@ class SourceFacts:
     disabled: tuple[str, ...] = ()
     module_arguments: Mapping[str, Sequence[str]] | None = None
     indexes: tuple[str, ...] = ()
+    has_calls_of_modules: bool = False
+    """Whether the CONFIG GET in `calls` may come from the source's own modules."""
 
     @property
     def major_minor(self) -> str:
@@ -61,15 +68,17 @@ def read_facts(source: Source) -> SourceFacts:
     size, modules, hidden = 0, dict[str, int](), []
     arguments, indexes = None, set[str]()
     expiring_fields = scripts = 0
+    has_calls_of_modules = False
     config: dict[str, str] = {}
     users: dict[str, str] = {}
     disabled: tuple[str, ...] = ()
     for server in source.primaries:
         with SourceConnection(server, source.login) as connection:
+            settings = probe_settings(connection)
             answer = text(connection.ask("INFO", "everything"))
             if not answer:  # Redis 5 knows neither that word nor the section about modules
                 answer = text(connection.ask("INFO", "all"))
-                modules |= {name: int(str(one["ver"])) for name, one in (_listed_modules(connection) or {}).items()}
+                modules |= {name: int(str(module["ver"])) for name, module in (settings.modules or {}).items()}
             fields = info_fields(answer)
             keys.update(keys_by_database(fields))
             size += data_memory_bytes(fields)
@@ -81,34 +90,31 @@ def read_facts(source: Source) -> SourceFacts:
                     indexes |= set(map(text, items(connection.ask("FT._LIST"))))
                 except Refused:
                     hidden.append(HIDDEN_INDEXES)
-            calls.update(count_calls(fields))
+            served = calls_without_probes(fields)
+            of_modules = calls_of_modules(server, settings.modules or {}, served)
+            has_calls_of_modules |= of_modules is None
+            calls.update(served - (of_modules or Counter()))
             if server != source.primaries[0]:
                 continue
             config = {"maxmemory": fields.get("maxmemory", "0"), "maxmemory-policy": fields.get("maxmemory_policy", "")}
-            try:
-                config |= {name: str(value) for name, value in pairs(connection.ask("CONFIG", "GET", "*")).items()}
-            except Refused:
-                hidden.append("its parameters")
+            config |= settings.parameters or {}
+            if settings.parameters is None:
+                hidden.append(HIDDEN_PARAMETERS)
             with suppress(Refused):
                 users = dict(_user(text(line)) for line in items(connection.ask("ACL", "LIST")))
             if not users and int(source.version.split(".")[0]) >= 6:
                 hidden.append("its users")
             disabled = _disabled_commands(connection)
-            if modules and (listed := _listed_modules(connection)) is not None:
+            if modules and (listed := settings.modules) is not None:
                 arguments = {name: [*map(text, items(one["args"]))] for name, one in listed.items() if "args" in one}
+    if not calls:  # at least our own INFO would be there
+        hidden.append(HIDDEN_CALLS)
     shards = len(source.primaries)
     return SourceFacts(
         source.topology, source.engine, source.version, shards, (len(source.servers) - shards) // shards, keys, size, config,
         modules, users, calls, tuple(dict.fromkeys(hidden)), expiring_fields, scripts, disabled, arguments,
-        tuple(sorted(indexes)),
+        tuple(sorted(indexes)), has_calls_of_modules,
     )  # fmt: skip
-
-
-def _listed_modules(connection: SourceConnection) -> dict[str, Mapping[str, Reply]] | None:
-    try:
-        return {str(one["name"]): one for one in map(pairs, items(connection.ask("MODULE", "LIST")))}
-    except Refused:
-        return None
 
 
 def _disabled_commands(connection: SourceConnection) -> tuple[str, ...]:
@@ -128,12 +134,6 @@ def count_in_keyspace(fields: Mapping[str, str], name: str) -> int:
 
 def count_expiring_hashes(fields: Mapping[str, str]) -> int:
     return sum(count_in_keyspace(fields, name) for name in EXPIRING_FIELDS)
-
-
-def count_calls(fields: Mapping[str, str]) -> dict[str, int]:
-    """How often each command has run, from INFO commandstats. Names are in lower case: modules choose their own."""
-    stats = {name.removeprefix("cmdstat_").lower(): value for name, value in fields.items() if name.startswith("cmdstat_")}
-    return {name: int(value.partition("calls=")[2].partition(",")[0] or 0) for name, value in stats.items()}
 
 
 def _user(line: str) -> tuple[str, str]:

@@ -83,6 +83,14 @@ def guess_engine(image: str) -> tuple[EngineName | None, str]:
     return name, of_major[0] if of_major else f"{numbers[1]}.2"  # the last minor version of Redis 6 and Valkey 7
 
 
+def has_floating_tag(image: str) -> bool:
+    """Whether a tag such as `alpine` or `8` can stand for a newer version than any that is tested."""
+    name, version = guess_engine(image)
+    tag = image.partition("@")[0].rpartition("/")[2].partition(":")[2]
+    names_minor = bool(re.match(r"\D*\d+\.\d", tag))
+    return not version or (not names_minor and version_key(version) >= version_key(tested_versions(name or "redis")[0]))
+
+
 def planning_notes(engine: EngineSpec) -> Iterator[str]:
     """What a plan that was made without Docker cannot know, and what is to say about its version."""
     server = _expected_release(engine)

@@ -43,8 +43,8 @@ def test_a_service_that_hides_its_settings_has_the_default_number_of_databases(m
     """Else those that come into use later could not return."""
 
     def ask(*command: str | int) -> str:
-        if command[0] == "CONFIG":
-            raise Refused("unknown command 'CONFIG'")
+        if command[0] in ("CONFIG", "MODULE"):
+            raise Refused(f"unknown command {command[0]}")
         return "OK"
 
     monkeypatch.setattr(source, "SourceConnection", lambda *_: nullcontext(SimpleNamespace(ask=ask)))

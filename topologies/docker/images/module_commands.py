@@ -19,7 +19,7 @@ SOCKET = "/tmp/socket"  # noqa: S108 - inside the container
 QUESTION = """
 cd /tmp
 {server} >&2 &
-until $({find_client}) -s {socket} -2 --json COMMAND 2>/dev/null; do
+until $({find_client}) -s {socket} {command} 2>/dev/null; do
     kill -0 $! || exit 1
     sleep 0.05
 done
@@ -36,8 +36,7 @@ def read_uncategorised(client: Any, image: str, modules: Sequence[str], is_clust
     """
     image_id = client.api.inspect_image(image)["Id"]
     mode = ("--cluster-enabled", "yes" if is_cluster else "no")
-    server = server_command("--bind", "127.0.0.1", "--unixsocket", SOCKET, "--save", "", *mode, modules=modules)
-    question = QUESTION.format(server=server, find_client=FIND_CLIENT, socket=SOCKET)
+    question = _question("-2 --json COMMAND", modules, *mode)
     cached = cache_folder() / "image-facts" / f"commands-{hashlib.sha256(f'{image_id}{question}'.encode()).hexdigest()}"
     with contextlib.suppress(OSError, ValueError):
         return Uncategorised.of(json.loads(cached.read_bytes()))
@@ -52,3 +51,15 @@ def read_uncategorised(client: Any, image: str, modules: Sequence[str], is_clust
         cached.parent.mkdir(parents=True, exist_ok=True)
         cached.write_bytes(answer)
     return Uncategorised.of(json.loads(answer))
+
+
+def read_start_statistics(client: Any, image: str, modules: Sequence[str]) -> str:
+    """INFO commandstats of a server that has just started with these modules. Raises ContainerFailed."""
+    command = ["sh", "-c", _question("INFO commandstats", modules)]
+    labels = owned_objects.labels(PURPOSE, NO_STACK)
+    return run_container(client, ContainerDescription(image=image, command=command, labels=labels)).decode()
+
+
+def _question(command: str, modules: Sequence[str], *options: str) -> str:
+    server = server_command("--bind", "127.0.0.1", "--unixsocket", SOCKET, "--save", "", *options, modules=modules)
+    return QUESTION.format(server=server, find_client=FIND_CLIENT, socket=SOCKET, command=command)

@@ -1,0 +1,67 @@
+"""Reads the login for somebody else's server from files and variables, never from the command line."""
+
+import os
+import ssl
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+
+from topologies.errors import InvalidInput, UsageError
+from topologies.migration.source import SourceAddress, system_certificates
+from topologies.migration.source_server import Login
+from topologies.servers.connect import ForeignTls, foreign_encryption
+from topologies.util.user_files import read_pem, read_user_text
+
+PASSWORD = "REDIS_SOURCE_PASSWORD"  # noqa: S105 - the name of a variable
+SENTINEL_PASSWORD = "REDIS_SENTINEL_PASSWORD"  # noqa: S105 - the name of a variable
+
+
+@dataclass(frozen=True)
+class LoginFiles:
+    """The files that the command line names for the login at the source."""
+
+    password: Path | None
+    authority: Path | None
+    certificate: Path | None
+    key: Path | None
+
+    @property
+    def options(self) -> list[str]:
+        """The files as command-line options."""
+        named = {"--password-file": self.password, "--ca": self.authority, "--cert": self.certificate, "--key": self.key}
+        words = []
+        for option, path in named.items():
+            if path:
+                words += [option, str(path)]
+        return words
+
+
+def read_login(address: SourceAddress, files: LoginFiles) -> Login:
+    password = _read(files.password, read_user_text).removesuffix("\n") if files.password else os.environ.get(PASSWORD, "")
+    if files.key and not files.certificate:
+        raise UsageError("--key is the key of a client certificate; name that with --cert")
+    if not address.is_encrypted:
+        if files.certificate:
+            raise UsageError("--cert is for a source with TLS; begin the address with rediss://")
+        return Login(address.user, password)
+    ca = _read(files.authority, read_pem) if files.authority else system_certificates()
+    certificate = "\n".join(_read(file, read_pem) for file in (files.certificate, files.key) if file)
+    _require_readable(ca, "", f"{files.authority or 'the list of trusted certificates'} holds no certificate in PEM form")
+    _require_readable(ca, certificate, "--cert and --key are not a certificate and its unencrypted key in PEM form")
+    return Login(address.user, password, ca, certificate, is_private_ca=files.authority is not None)
+
+
+def _require_readable(ca: str, certificate: str, problem: str) -> None:
+    try:
+        if not ca.strip():
+            raise InvalidInput(problem)
+        foreign_encryption(ca, ForeignTls(certificate))
+    except ssl.SSLError as error:
+        raise InvalidInput(f"{problem}: {error}") from None
+
+
+def _read(file: Path, reader: Callable[[Path], str]) -> str:
+    try:
+        return reader(file)
+    except (OSError, UnicodeDecodeError) as error:
+        raise InvalidInput(f"{file} cannot be read: {error}") from None
