@@ -3,6 +3,7 @@
 import os
 import re
 import sys
+from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
 from typing import Annotated
@@ -10,11 +11,11 @@ from typing import Annotated
 import typer
 
 from topologies.commands._command import make_console
+from topologies.commands._compose_service import read_service
 from topologies.commands._spec_file import base_of
 from topologies.compose.former_server import FormerServer, read_if_present, server_of_conf
 from topologies.compose.imported_spec import import_spec
 from topologies.compose.project import choose_service, read_project
-from topologies.compose.service import server_of_service
 from topologies.docker.engine.virtual_machine import hides_containers
 from topologies.errors import InvalidInput, UsageError
 from topologies.remedies import Remedy
@@ -29,22 +30,24 @@ def main(
     topology: Annotated[
         str | None, typer.Option(metavar="KIND", help=f"One of {', '.join(TOPOLOGIES)}; default: standalone.")
     ] = None,
-    source: Annotated[
-        Path | None, typer.Option("--from", metavar="FILE", help="Take the settings from a Compose file or a redis.conf.")
+    sources: Annotated[
+        list[Path] | None,
+        typer.Option("--from", metavar="FILE", help="Take the settings from a redis.conf, or from one or more Compose files."),
     ] = None,
     service: Annotated[str | None, typer.Option(metavar="NAME", help="With a Compose file: which of its services.")] = None,
 ) -> None:
     """Write a short, commented spec to NAME.yaml. An existing file is never overwritten."""
     if topology is not None and topology.lower() not in TOPOLOGIES:
         raise UsageError(f"--topology is {topology!r}, which is no topology; use one of {', '.join(TOPOLOGIES)}")
-    given = {"--topology": topology, "--from": source, "--service": service}
-    file = spec_file(name, *(word for option, value in given.items() if value for word in (option, str(value))))
+    sources = sources or []
+    given = [("--topology", topology), *(("--from", source) for source in sources), ("--service", service)]
+    file = spec_file(name, *(word for option, value in given if value for word in (option, str(value))))
     up = Remedy.UP(None, str(file), when="to use it")
     if os.path.lexists(file):
         raise UsageError(f"{file} exists already and was left as it is; choose another name", up)
-    if service and not (source and _is_compose_file(source)):
+    if service and not any(map(_is_compose_file, sources)):
         raise UsageError("--service names a service of a Compose file; add --from compose.yaml, or leave it out")
-    server = _read_server(source, service) if source else None
+    server = _read_server(sources, service) if sources else None
     is_cluster = server is not None and server.value("cluster-enabled").lower() == "yes"
     kind = (topology or ("cluster" if is_cluster else "standalone")).lower()
     needs_ports = kind == "cluster" and hides_containers()
@@ -62,13 +65,16 @@ def _is_compose_file(file: Path) -> bool:
     return file.suffix.lower() in (*SUFFIXES, ".json") or bool(re.search(r"^services:", text, re.MULTILINE))
 
 
-def _read_server(source: Path, service: str | None) -> FormerServer:
-    if not _is_compose_file(source):
-        return server_of_conf(source)
-    project = read_project(source)
+def _read_server(sources: Sequence[Path], service: str | None) -> FormerServer:
+    confs = [source for source in sources if not _is_compose_file(source)]
+    if confs and len(sources) > 1:
+        raise UsageError(f"{confs[0]} is no Compose file; --from takes several Compose files, or one redis.conf")
+    if confs:
+        return server_of_conf(confs[0])
+    project = read_project(*sources)
     if service is None and len(project.redis_services) > 1 and sys.stdin.isatty():
         service = typer.prompt(f"Which service ({', '.join(project.redis_services)})")
-    return server_of_service(project, choose_service(project, service))
+    return read_service(project, choose_service(project, service), partial(make_console().print, soft_wrap=True))
 
 
 def _write_imported(file: Path, server: FormerServer, shape: str) -> None:

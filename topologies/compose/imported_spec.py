@@ -7,6 +7,7 @@ from typing import Any
 import yaml
 
 from topologies.compose.former_server import FormerServer
+from topologies.spec.app_commands import exposure_notes
 from topologies.spec.engine_versions import OLDEST_VERSIONS, release, tested_versions, version_key
 from topologies.spec.fields.stack import RdbSpec
 from topologies.spec.load import parse_spec
@@ -43,6 +44,7 @@ def import_spec(server: FormerServer, shape: str, password_file: str) -> Importe
     draft = _Draft(server, shape)
     draft.add_engine()
     draft.add_login(password_file)
+    draft.add_commands()
     draft.add_memory()
     draft.add_persistence()
     draft.add_parameters()
@@ -81,23 +83,35 @@ class _Draft:
                 "security fixes; `migrate back` cannot return to the old one"
             )
             version = nearest
+        if image := self._server.floating_image:
+            self.notes.append(
+                f"the image {image} may have a newer version than {version or tested_versions(name)[0]}, which the stack gets; "
+                "write the server's version into engine.version"
+            )
         if name != "redis":
             self.carry("image", "engine", "name", name)
         if version:
             self.carry("image", "engine", "version", version)
 
     def add_login(self, password_file: str) -> None:
-        password = self._server.password
-        self.fields["passwordless_login" if password == "" else "password_only_login"] = True
-        if password:
+        if self._server.is_open:
+            self.fields["passwordless_login"] = True
+            self.notes.append("the server asks for no password, so every user of this machine can also use the stack without one")
+            return
+        self.fields["password_only_login"] = True
+        if self._server.password:
             self.fields["passwords"] = {"app": {"file": password_file}}
-        elif password is None:
+        else:
             self.notes.append(
                 "how clients log in is not known, so the stack gets a new password. To keep theirs, add `passwords: {app: {file: "
                 "PATH}}`; if they have none, write passwordless_login in place of password_only_login"
             )
-        else:
-            self.notes.append("the server asks for no password, so every user of this machine can also use the stack without one")
+
+    def add_commands(self) -> None:
+        if commands := list(self._server.app_commands):
+            self.fields["app_commands"] = commands
+            self.notes.append(f"the server has served {', '.join(commands)}; remove from app_commands what only people send")
+            self.notes += exposure_notes(commands)
 
     def add_memory(self) -> None:
         server = self._server

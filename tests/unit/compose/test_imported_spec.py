@@ -7,11 +7,13 @@ import yaml
 
 from topologies.commands import init
 from topologies.commands._command import exit_code
+from topologies.commands._compose_service import as_running
 from topologies.compose.imported_spec import import_spec
 from topologies.compose.override_file import Replacement, override_text, read_override
 from topologies.compose.project import ComposeProject
 from topologies.compose.service import server_of_service
 from topologies.errors import NotOurs
+from topologies.migration.source_facts import SourceFacts
 
 SECRET = "p$ss 'w\"ord"
 
@@ -46,9 +48,8 @@ def test_a_password_passes_through_a_shell_or_counts_as_unknown(script, password
     assert server(command=["sh", "-c", script.replace("$", "$$")]).password == password
 
 
-def test_an_unknown_login_never_gives_a_stack_without_a_password():
-    assert spec_of()["passwordless_login"]
-    for unknown in ({"build": {}}, {"image": "company/redis"}, {"command": ["--aclfile", "/users.acl"]}):
+def test_files_alone_never_give_a_stack_without_a_password():
+    for unknown in ({}, {"build": {}}, {"image": "company/redis"}, {"command": ["--aclfile", "/users.acl"]}):
         assert "passwordless_login" not in spec_of(**unknown)
 
 
@@ -65,7 +66,7 @@ def test_arguments_win_over_a_mounted_file(tmp_path):
     assert spec_of(command=command, volumes=[{"type": "bind", "source": str(tmp_path), "target": "/etc/redis"}]) == {
         "topology": "standalone",
         "engine": {"version": "7.4"},
-        "passwordless_login": True,
+        "password_only_login": True,
         "memory": {"maxmemory": "64mb", "eviction": "allkeys-lru"},
         "persistence": {"policy": "none"},
         "parameters": {"databases": 32},
@@ -82,6 +83,81 @@ def test_arguments_win_over_a_mounted_file(tmp_path):
 )
 def test_the_engine_comes_from_the_tag(image, engine):
     assert spec_of(image=image).get("engine") == engine
+
+
+@pytest.mark.parametrize(
+    ("image", "floats"),
+    [
+        ("redis", True),
+        ("redis:alpine", True),
+        ("redis:8-alpine3.21", True),
+        ("valkey/valkey:9", True),
+        ("redis:7-alpine", False),
+        ("redis:8.10.1-alpine", False),
+        ("valkey/valkey:9.1", False),
+    ],
+)
+def test_a_tag_that_may_run_a_newer_version_gets_a_note(image, floats):
+    notes = import_spec(server(image=image), "topology: standalone\n", "shop.password").notes
+    assert any("engine.version" in note for note in notes) == floats
+
+
+def test_a_service_that_is_built_counts_beside_a_known_image():
+    services = {
+        "redis": {"build": {"context": "redis"}},
+        "valkey": {"image": "valkey/valkey:8"},
+        "web": {"build": {"context": "."}},
+    }
+    assert ComposeProject((Path("compose.yaml"),), {"services": services}).redis_services == ["redis", "valkey"]
+
+
+def test_an_empty_conf_gives_a_stack_with_a_password(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    Path("redis.conf").touch()
+    assert exit_code(init.main, ["shop", "--from", "redis.conf"]) == 0
+    assert "passwordless_login" not in yaml.safe_load(Path("shop.yaml").read_text())
+    assert exit_code(init.main, ["two", "--from", "redis.conf", "--from", "shop.yaml"]) == 64
+
+
+def running_spec(declared, password="", **facts):
+    found = as_running(
+        declared, SourceFacts(**{"topology": "standalone", "engine": "redis", "version": "8.8.1", **facts}), password
+    )
+    imported = import_spec(found, "topology: standalone\n", "shop.password")
+    return yaml.safe_load(imported.text), imported
+
+
+def test_the_running_server_wins_over_the_files():
+    config = {
+        "maxmemory": str(4 << 30),
+        "hz": "10",
+        "notify-keyspace-events": "gxE",
+        "dir": "/data",
+        "save": "3600 1 300 100 60 10000",
+    }
+    declared = server(image="redis:alpine", command=["--hz", "50", "--maxmemory", "1gb"])
+    spec, imported = running_spec(declared, "secret", version="8.12.0", config=config, calls={"config|get": 1, "get": 9})
+    assert spec == {
+        "topology": "standalone",
+        "engine": {"version": "8.12"},
+        "password_only_login": True,
+        "passwords": {"app": {"file": "shop.password"}},
+        "app_commands": ["CONFIG GET"],
+        "memory": {"maxmemory": "4gb"},
+        "backup": {"schedule": "0 3 * * *"},
+        "parameters": {"notify-keyspace-events": "gxE"},
+    }
+    assert not imported.left_out
+
+
+def test_only_a_server_that_is_open_to_all_gives_a_stack_without_a_password():
+    assert running_spec(server(build={}), users={"default": "+@all"})[0]["passwordless_login"]
+    assert "passwordless_login" not in running_spec(server(), users={"default": "+info", "shop": "+@all"})[0]
+
+
+def test_modules_get_an_image_that_has_them_or_are_named():
+    spec, imported = running_spec(server(), version="7.4.2", module_versions={"ReJSON": 20808, "cell": 1})
+    assert "engine" not in spec and list(imported.left_out) == ["module cell"]
 
 
 def test_a_conf_as_windows_saves_it_and_its_private_password(tmp_path, monkeypatch, capsys):
