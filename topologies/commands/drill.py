@@ -13,7 +13,8 @@ from rich.table import Table
 
 from topologies.commands._command import JsonOption, StackOption, make_console, new_app, print_json
 from topologies.drills import run_drills as drills
-from topologies.drills.definition import catalogue, find
+from topologies.drills.definition import catalogue
+from topologies.drills.drill_file import drill_named, json_schema
 from topologies.drills.faults.heal import heal_stack, wait_until_healed
 from topologies.drills.faults.host_loss import PowerSwitch
 from topologies.drills.judge.verdict import Verdict
@@ -25,13 +26,10 @@ from topologies.drills.report.files import COMMAND_LOG
 from topologies.drills.report.journal import Journal, worst_workload_results
 from topologies.drills.run_drills import DrillResult
 from topologies.drills.runner import DrillRequest
-from topologies.drills.user_command import UserCommand
+from topologies.drills.user_command import UserCommand, connection_now
 from topologies.drills.workloads.database import parse_postgres_url
 from topologies.drills.workloads.registry import WORKLOADS, choose_workloads
 from topologies.errors import ExitCode, InvalidInput, ToolkitError, UsageError
-from topologies.plan.outputs import with_primary
-from topologies.servers.application_client import primary_name
-from topologies.stack.inventory import Access
 from topologies.util.plural import plural
 from topologies.util.progress import Report
 from topologies.util.user_files import read_user_text
@@ -114,9 +112,15 @@ def list_workloads(as_json: JsonOption = False) -> None:
     make_console().print(table)
 
 
+@app.command()
+def schema() -> None:
+    """Print the JSON schema of a drill file, for editors."""
+    print_json(json_schema())
+
+
 @app.command("run")
 def run_drill(
-    name: Annotated[str, typer.Argument(metavar="NAME", help="One of `list`.", show_default=False)],
+    name: Annotated[str, typer.Argument(metavar="NAME|FILE", help="One of `list`, or your own YAML file.", show_default=False)],
     stack: StackOption,
     report: ReportOption = None,
     repeat: RepeatOption = 1,
@@ -137,7 +141,7 @@ def run_drill(
     as_json: JsonOption = False,
 ) -> ExitCode:
     """Run one drill and write its report."""
-    drill = find(name)
+    drill = drill_named(name)
     if bool(power_off) != bool(power_on) or (power_off and not drill.traits.uses_power_switch):
         raise UsageError(
             "--power-off and --power-on belong together, and to lose-host, lose-zone, restart-host or shut-down-host"
@@ -149,7 +153,7 @@ def run_drill(
     workloads, notes = choose_workloads(workload, access.inventory) if workload is not None else ((), ())
     request = DrillRequest(
         drill=drill,
-        directory=report or REPORTS / f"{stack}-{name}",
+        directory=report or REPORTS / f"{stack}-{drill.name}",
         load=Load(clients=clients, rate=rate, mode=mode, acks=required_acks(mode, acks, access.inventory.replicas)),
         repetitions=repeat,
         seed=new_seed() if seed is None else seed,
@@ -167,12 +171,6 @@ def run_drill(
     else:
         show_journal(journal, request.directory)
     return journal.exit_code
-
-
-def connection_now(connection: Mapping[str, Any], access: Access) -> Mapping[str, Any]:
-    """Point the connection at the current primary. Only replication without an endpoint needs this."""
-    is_direct = access.inventory.topology == "replication" and not access.inventory.declared.endpoint
-    return with_primary(connection, access.inventory, primary_name(access)) if is_direct else connection
 
 
 def new_seed() -> int:
@@ -272,6 +270,7 @@ def summary_of(journal: Journal, directory: Path) -> dict[str, Any]:
         "workloads": [{name: value for name, value in use.items() if name != "drawing"} for use in workloads],
         "commands": [command.model_dump(mode="json") for command in journal.commands],
         "problems": journal.problems,
+        "notes": journal.notes,
         "report": str(directory / "report.html"),
     }
 
@@ -288,6 +287,7 @@ def summary_without_journal(result: DrillResult, stack: str) -> dict[str, Any]:
         "workloads": [],
         "commands": [],
         "problems": [reason],
+        "notes": [],
         "report": None,
     }
 

@@ -1,4 +1,4 @@
-"""Drills as YAML files: what is broken, where, for how long, and which kind of fault that is for the objectives."""
+"""The catalogue's drills as YAML files: what is broken, where, for how long, and which objectives apply."""
 
 from collections.abc import Mapping
 from pathlib import Path
@@ -10,6 +10,7 @@ from pydantic import BaseModel, ConfigDict, Field, ValidationError, field_valida
 from topologies.drills.faults.create import FAULTS
 from topologies.drills.faults.fault import Traits
 from topologies.drills.faults.plan import FaultPlan
+from topologies.drills.limits import Limits
 from topologies.drills.load.process_settings import Mode
 from topologies.errors import InvalidInput, UsageError
 from topologies.monitoring.alerts import ALERTS
@@ -55,6 +56,7 @@ class Drill(_Model):
     heal, `settle_seconds` after the heal. `hits: all`: the fault also affects shards that it is not aimed at. `then: takeover`:
     before the heal, a replica is promoted by hand. `objectives` come before the defaults, and after those of the stack's spec.
     `alerts` are those that the fault must raise on a monitored stack. `per_topology` replaces fields on a topology.
+    A user's file has `limits`, which replace all other objectives; `drill_file.py` reads it.
     """
 
     name: str = Field(pattern=r"^[a-z0-9-]+$")
@@ -67,6 +69,7 @@ class Drill(_Model):
     then: Literal["takeover"] | None = None
     load: LoadPlan | None = None
     objectives: Objectives = Objectives()
+    limits: Limits | None = Field(None, exclude=True)
     steady_seconds: Seconds = 2.0
     hold_seconds: Seconds = 1.0
     settle_seconds: Seconds = 1.0

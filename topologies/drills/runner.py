@@ -269,19 +269,21 @@ def ends_all_copies(drill: Drill, inventory: Inventory) -> bool:
 
 def needs_takeover(drill: Drill, inventory: Inventory) -> bool:
     """Whether the drill must promote a replica: in plain replication without AOF, a killed primary waits for a takeover."""
-    kills_primary = drill.traits.kills_servers and drill.fault.target == "primary"
+    kills_primary = drill.traits.kills_servers and drill.fault.target.startswith(("primary", "primaries"))
     return kills_primary and inventory.topology == "replication" and inventory.parameters["data"]["appendonly"] == "no"
 
 
 def criteria_of(request: DrillRequest, load: Load, inventory: Inventory) -> Criteria:
     """Build the criteria for judging a history. `request.drill` must already be the result of `on_topology`."""
-    drill, waits = request.drill, load.waits_for(inventory.replicas)
+    drill = request.drill
+    waits = load.waits_for(inventory.replicas)
+    objectives = drill.limits.objectives(drill.kind) if drill.limits else objectives_of(inventory, drill.own_objectives, waits)
     return Criteria(
         kind=drill.kind,
         shards=inventory.shards,
         nodes=tuple(node.name for node in inventory.data_nodes),
         observers=tuple(node.name for node in inventory.nodes),
-        objectives=objectives_of(inventory, drill.own_objectives, waits),
+        objectives=objectives,
         policy=policy_of(inventory, waits),
         roles_kept=request.check_roles,
         workloads=request.workloads,

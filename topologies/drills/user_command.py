@@ -18,6 +18,8 @@ from topologies.drills.first_use import FIRST_USE_SECONDS, FirstUse
 from topologies.drills.judge.verdict import Verdict
 from topologies.drills.report.files import COMMAND_LOG
 from topologies.drills.report.journal import CommandResult
+from topologies.plan.outputs import with_primary
+from topologies.servers.application_client import primary_name
 from topologies.stack.connection_variables import variables
 from topologies.stack.inventory import Access
 from topologies.throwaway.isolation import without_connection
@@ -44,6 +46,12 @@ class UserCommand:
     def redacted(self, text: str) -> str:
         password = self.connection["password"]
         return text.replace(quote(password, safe=""), "***").replace(password, "***")
+
+
+def connection_now(connection: Mapping[str, Any], access: Access) -> Mapping[str, Any]:
+    """Point the connection at the current primary. Only replication without an endpoint needs this."""
+    is_direct = access.inventory.topology == "replication" and not access.inventory.declared.endpoint
+    return with_primary(connection, access.inventory, primary_name(access)) if is_direct else connection
 
 
 def judge_command(exit_code: int, was_stopped: bool, saw_fault: bool, has_connected: bool) -> tuple[Verdict, str]:

@@ -2,7 +2,7 @@ title: Crash of a primary, taken over by hand
 description: SIGKILL to a primary where nobody takes over by itself; a replica is promoted by hand, then the node comes back as its replica.
 kind: crash
 topologies: [replication]
-fault: {do: kill-held, target: primary}
+fault: {do: crash, target: primary}
 alerts: [RedisNodeCrashed]
 then: takeover
 objectives: {lost: {crash: 1}}   # only what had not reached the replica that took over

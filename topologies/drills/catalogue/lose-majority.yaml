@@ -2,7 +2,7 @@ title: Loss of most voters
 description: SIGKILL to a majority of those who elect a new primary (primaries of a cluster, else sentinels); nobody can be elected.
 kind: quorum
 topologies: [sentinel, cluster]
-fault: {do: kill-held, target: majority of voters}
+fault: {do: crash, target: majority of voters}
 alerts: [RedisNodeCrashed]
 hold_seconds: 3
 hits: all

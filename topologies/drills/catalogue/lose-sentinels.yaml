@@ -2,7 +2,7 @@ title: Loss of a minority of the sentinels
 description: SIGKILL to a minority of the sentinels; the primary goes on.
 kind: quorum
 topologies: [sentinel]
-fault: {do: kill-held, target: minority of sentinels}
+fault: {do: crash, target: minority of sentinels}
 alerts: [RedisNodeDown]
 hold_seconds: 2
 hits: all

@@ -2,6 +2,6 @@ title: All nodes at once
 description: SIGKILL to every server at the same moment, with the restart policies in force.
 kind: restart
 topologies: [standalone, replication, sentinel, cluster]
-fault: {do: kill, target: all}
+fault: {do: crash-restart, target: all}
 alerts: [RedisNodeCrashed]
 hold_seconds: 1

@@ -2,7 +2,7 @@
 
 from typing import Literal
 
-from pydantic import BaseModel, ConfigDict, Field
+from pydantic import BaseModel, ConfigDict, Field, field_validator
 
 Action = Literal[
     "kill",
@@ -36,6 +36,14 @@ Action = Literal[
     "shut-down-host",
 ]
 """`topologies.drills.faults.create` has a fault for each."""
+PLAIN_NAMES: dict[str, Action] = {
+    "crash": "kill-held",
+    "crash-restart": "kill",
+    "crash-process": "kill-process",
+    "isolate": "partition",
+    "packet-loss": "loss",
+}
+"""Files use these names. Reports and `drill list --json` keep those of earlier releases."""
 
 
 class FaultPlan(BaseModel):
@@ -56,6 +64,11 @@ class FaultPlan(BaseModel):
     megabytes: int = Field(256, ge=64, le=4096)
     times: int = Field(4, ge=1, le=20)
     grace_seconds: float = Field(10, ge=0, le=60)
+
+    @field_validator("do", mode="before")
+    @classmethod
+    def _from_plain_name(cls, name: object) -> object:
+        return PLAIN_NAMES.get(name, name) if isinstance(name, str) else name
 
     @property
     def hits_machines(self) -> bool:

@@ -89,6 +89,11 @@ TARGETS: dict[str, Callable[..., list[NodeEntry]]] = {
     f"(one|minority|majority|all) of ({_ANY_GROUP})": _part_of_group,
 }
 """What a target may be, as a pattern, and the function that chooses the nodes; it gets the words in brackets."""
+TARGET_WORDS = ", ".join(TARGETS).replace("([0-9]+)", "N")
+
+
+def is_target(target: str) -> bool:
+    return any(re.fullmatch(pattern, _plain(target)) for pattern in TARGETS)
 
 
 def may_take_whole_shard(target: str) -> bool:
@@ -109,5 +114,4 @@ def choose_targets(target: str, roles: Roles, chance: random.Random) -> tuple[No
             if nodes := choose(roles, chance, *match.groups()):
                 return tuple(nodes)
             raise UsageError(f"stack {roles.inventory.stack} has no {text}")
-    known = ", ".join(TARGETS).replace("([0-9]+)", "N")
-    raise UsageError(f"{target!r} is no target; use {known}")
+    raise UsageError(f"{target!r} is no target; use {TARGET_WORDS}")

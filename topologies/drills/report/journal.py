@@ -201,16 +201,24 @@ def summarise_result(result: Result, repetitions: Sequence[Repetition], problems
     lost_checks = [check for repetition in repetitions if (check := repetition.check("lost"))]
     acknowledged, lost = (sum(int(check.figures.get(name) or 0) for check in lost_checks) for name in ("acknowledged", "lost"))
     refused = max((window.unavailable for repetition in repetitions for window in repetition.hit), default=0.0)
-    writes = (
-        f"{lost:,} of {acknowledged:,} acknowledged writes were lost, no more than allowed"
-        if lost
-        else f"all {acknowledged:,} acknowledged writes survived"
-    )
+    judged = judged_objectives(repetitions)
+    verdict = "Every objective was met" if judged else "No objective was set"
+    if not lost:
+        writes = f"all {acknowledged:,} acknowledged writes survived"
+    elif "lost" in judged:
+        writes = f"{lost:,} of {acknowledged:,} acknowledged writes were lost, no more than allowed"
+    else:
+        writes = f"{lost:,} of {acknowledged:,} acknowledged writes were lost, which was not judged"
     unnoticed = [check for repetition in repetitions if (check := repetition.check("unnoticed"))]
     requests = sum(int(check.figures["requests"] or 0) for check in unnoticed)
     noticed = f"none of {requests:,} requests failed" if unnoticed else f"writes were refused for at most {refused:.2f} s"
     others = [outcome for repetition in repetitions if (outcome := repetition.outcome("others-unavailable"))]
-    return f"Every objective was met: {writes}, and {noticed}.{' The other shards went on.' if others else ''}"
+    return f"{verdict}: {writes}, and {noticed}.{' The other shards went on.' if others else ''}"
+
+
+def judged_objectives(repetitions: Sequence[Repetition]) -> set[str]:
+    """The names of the objectives that have a limit."""
+    return {outcome.name for repetition in repetitions for outcome in repetition.outcomes if outcome.limit_seconds is not None}
 
 
 def _unknowns(repetitions: Sequence[Repetition]) -> list[str]:

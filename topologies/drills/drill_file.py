@@ -1,0 +1,201 @@
+"""The public format of a drill file. It is the part of the catalogue's format that is safe with any values."""
+
+import re
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Annotated, Any, Literal
+
+from pydantic import BaseModel, ConfigDict, Field, ValidationError
+from pydantic_core import ErrorDetails
+
+from topologies.drills.definition import Drill, find
+from topologies.drills.faults.plan import PLAIN_NAMES, FaultPlan
+from topologies.drills.faults.targets import TARGET_WORDS, is_target
+from topologies.drills.limits import Limits
+from topologies.errors import InvalidInput
+from topologies.remedies import guide
+from topologies.spec.failover_time import FaultKind
+from topologies.spec.field_paths import near
+from topologies.spec.problems import show
+from topologies.spec.yaml_reader import EXTENSION, YamlDocument, read_yaml
+from topologies.stack.inventory import Topology
+from topologies.util.user_files import read_user_text
+
+SUFFIXES = (".yaml", ".yml")
+ONE_PRIMARY = re.compile(r"primary( of shard [0-9]+)?")
+Seconds = Annotated[float, Field(ge=0, le=600, allow_inf_nan=False)]
+LimitSeconds = Annotated[float, Field(ge=0, allow_inf_nan=False)]
+FaultName = Literal[
+    "crash",
+    "crash-process",
+    "crash-restart",
+    "hang",
+    "stop",
+    "isolate",
+    "packet-loss",
+    "slow-link",
+    "flapping",
+    "switchover",
+    "reshard",
+    "rolling-restart",
+]
+
+
+@dataclass(frozen=True)
+class _Use:
+    """How a fault is used in a file. `kind` decides how long the drill waits for writes before the heal."""
+
+    kind: FaultKind
+    options: tuple[str, ...] = ()
+    topologies: tuple[Topology, ...] = ("standalone", "replication", "sentinel", "cluster")
+    needs_one_primary: bool = False
+    default_target: str = "primary"
+
+
+USES: Mapping[FaultName, _Use] = {
+    "crash": _Use("crash"),
+    "crash-process": _Use("restart", topologies=("sentinel", "cluster"), needs_one_primary=True),
+    "crash-restart": _Use("restart"),
+    "hang": _Use("hang"),
+    "stop": _Use("crash"),  # the nodes stay down, as after a crash
+    "isolate": _Use("partition", options=("direction",)),
+    "packet-loss": _Use("slow", options=("share",)),
+    "slow-link": _Use("slow", options=("kilobits",)),
+    "flapping": _Use("partition", options=("times",)),
+    "switchover": _Use("switchover", topologies=("replication", "sentinel", "cluster"), needs_one_primary=True),
+    "reshard": _Use("switchover", topologies=("cluster",), needs_one_primary=True),
+    "rolling-restart": _Use("stop", default_target="all"),
+}
+
+
+class _Section(BaseModel):
+    model_config = ConfigDict(frozen=True, extra="forbid", strict=True)
+
+
+class FileFault(_Section):
+    """What is done to which nodes."""
+
+    do: FaultName = Field(description="the fault")
+    target: str | None = Field(None, description=f"{TARGET_WORDS}; default: primary, or all for rolling-restart")
+    direction: Literal["both", "in", "out"] = Field("both", description="isolate: which packets of the target are dropped")
+    share: float = Field(0.3, gt=0, lt=1, description="packet-loss: the share of packets that is lost")
+    kilobits: int = Field(256, ge=8, description="slow-link: how much the target may send per second")
+    times: int = Field(4, ge=1, le=20, description="flapping: how often the link goes down for a second")
+
+
+class DrillFile(_Section):
+    """A drill for `redis-topologies drill run FILE`."""
+
+    title: str | None = Field(None, description="the heading of the report; default: the name of the file")
+    description: str = Field("", description="a sentence below the heading")
+    fault: FileFault
+    steady_seconds: Seconds = Field(2.0, description="how long clients write before the fault")
+    hold_seconds: Seconds = Field(1.0, description="how long the fault stays after writes are back, or cannot come back")
+    max_downtime_seconds: LimitSeconds | None = Field(None, description="how long a shard may refuse writes; default: not judged")
+    max_loss_seconds: LimitSeconds | None = Field(
+        None, description="how many seconds of acknowledged writes a shard may lose; default: not judged"
+    )
+
+
+def json_schema() -> dict[str, Any]:
+    return {
+        "$schema": "https://json-schema.org/draft/2020-12/schema",
+        **DrillFile.model_json_schema(),
+        "patternProperties": {f"^{EXTENSION}": {"description": "ignored; a place for YAML anchors"}},
+    }
+
+
+def drill_named(name: str | Path) -> Drill:
+    """The drill in a user's file, or the one of the catalogue with this name. Raises InvalidInput or UsageError."""
+    if isinstance(name, Path) or "/" in name or name.lower().endswith(SUFFIXES):
+        return read_drill_file(Path(name))
+    return find(name)
+
+
+def read_drill_file(path: Path) -> Drill:
+    """Raises InvalidInput with every problem and its line."""
+    try:
+        document = read_yaml(read_user_text(path), str(path))
+    except (OSError, UnicodeDecodeError) as error:
+        raise InvalidInput(f"{path} cannot be read: {error}") from None
+    if not isinstance(document.data, Mapping):
+        raise InvalidInput(f"{path} is not a drill, because it has no fields; begin with `fault: {{do: crash}}`")
+    problems = {finding.path: f"{finding.reason}; {finding.remedy}" for finding in document.problems}
+    try:
+        file = DrillFile.model_validate(document.data)
+    except ValidationError as error:
+        problems |= dict(map(_explain, error.errors()))
+        raise _refusal(path, document, problems) from None
+    problems |= dict(_fault_problems(file.fault))
+    if problems:
+        raise _refusal(path, document, problems)
+    return _as_drill(file, path)
+
+
+def _as_drill(file: DrillFile, path: Path) -> Drill:
+    use = USES[file.fault.do]
+    fault = {**file.fault.model_dump(), "target": file.fault.target or use.default_target}
+    return Drill(
+        name=re.sub(r"[^a-z0-9]+", "-", path.stem.lower()).strip("-") or "file",
+        title=file.title or path.stem,
+        description=file.description,
+        kind=use.kind,
+        topologies=use.topologies,
+        fault=FaultPlan.model_validate(fault),
+        hits="all",
+        steady_seconds=file.steady_seconds,
+        hold_seconds=file.hold_seconds,
+        limits=Limits(file.max_downtime_seconds, file.max_loss_seconds),
+    )
+
+
+def _fault_problems(fault: FileFault) -> Iterator[tuple[str, str]]:
+    use = USES[fault.do]
+    for option in sorted(fault.model_fields_set - {"do", "target", *use.options}):
+        yield f"fault.{option}", f"has no effect on {fault.do}; remove it"
+    if fault.target is None:
+        return
+    if not is_target(fault.target):
+        yield "fault.target", f"is {show(fault.target)}; use {TARGET_WORDS}"
+    elif use.needs_one_primary and not ONE_PRIMARY.fullmatch(fault.target):
+        yield "fault.target", f"is {show(fault.target)}, but {fault.do} needs one primary; use primary, or primary of shard N"
+
+
+def _explain(error: ErrorDetails) -> tuple[str, str]:
+    """The field of an error, and the rest of its sentence."""
+    field = ".".join(map(str, error["loc"]))
+    value = error["input"]
+    if error["type"] == "missing":
+        return field, "is missing; write for example `fault: {do: crash}`"
+    if error["type"] == "extra_forbidden":
+        return field, _unknown_field(field)
+    if error["type"] == "model_type":
+        return field, f"is {show(value)}, but must be a section; write for example `fault: {{do: crash}}`"
+    if field == "fault.do" and isinstance(value, str):
+        former_names: dict[str, str] = {action: name for name, action in PLAIN_NAMES.items()}
+        meant = former_names.get(value) or near(value, USES)
+        return field, f"is {show(value)}; " + (f"did you mean {meant}?" if meant else f"use {', '.join(USES)}")
+    return field, f"is {show(value)}, but {error['msg'].replace('Input should', 'must')}"
+
+
+def _unknown_field(field: str) -> str:
+    section, _, name = field.rpartition(".")
+    known = FileFault.model_fields if section else DrillFile.model_fields
+    internal = FaultPlan.model_fields if section else Drill.model_fields
+    if name == "objectives":
+        return "is only for the drills of the catalogue; use max_downtime_seconds and max_loss_seconds"
+    if name in internal:
+        return "is only for the drills of the catalogue; remove it"
+    meant = near(name, known)
+    return "is not a field; " + (f"did you mean {meant}?" if meant else f"use {', '.join(known)}")
+
+
+def _refusal(path: Path, document: YamlDocument, problems: Mapping[str, str]) -> InvalidInput:
+    sentences = []
+    for field, rest in problems.items():
+        section = field.rpartition(".")[0]
+        line = document.lines.get(field) or document.lines.get(section) or "line 1"
+        sentences.append((int(line.removeprefix("line ")), f"{line}: {field} {rest}"))
+    in_order = tuple(sentence for _, sentence in sorted(sentences))
+    return InvalidInput(f"{path} is not a valid drill; the format is in {guide('own-drills')}", in_order)
