@@ -13,21 +13,36 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from topologies.errors import Busy, CheckFailed, ExitCode, InvalidInput, ToolkitError, Undetermined, Unreachable, UsageError
     from topologies.provision.component import Cluster, Replication, Sentinel, Standalone
-    from topologies.scripting import DeployedStack, DrillReport, open_stack
+    from topologies.scripting import DeployedStack, DrillReport, ScriptedDrill, open_stack
     from topologies.servers.cluster_client import MappedCluster
 
 __version__ = "0.7.0"
 PROGRAM = "redis-topologies"
 """The name of the command."""
 __all__ = [
-    "Busy", "CheckFailed", "Cluster", "DeployedStack", "DrillReport", "ExitCode", "InvalidInput", "MappedCluster", "Replication",
-    "Sentinel", "Standalone", "ToolkitError", "Undetermined", "Unreachable", "UsageError", "open_stack",
-]  # fmt: skip
+    "Busy",
+    "CheckFailed",
+    "Cluster",
+    "DeployedStack",
+    "DrillReport",
+    "ExitCode",
+    "InvalidInput",
+    "MappedCluster",
+    "Replication",
+    "ScriptedDrill",
+    "Sentinel",
+    "Standalone",
+    "ToolkitError",
+    "Undetermined",
+    "Unreachable",
+    "UsageError",
+    "open_stack",
+]
 _MODULES = {
     **dict.fromkeys(("Busy", "CheckFailed", "ExitCode", "InvalidInput"), "topologies.errors"),
     **dict.fromkeys(("ToolkitError", "Undetermined", "Unreachable", "UsageError"), "topologies.errors"),
     **dict.fromkeys(("Cluster", "Replication", "Sentinel", "Standalone"), "topologies.provision.component"),
-    **dict.fromkeys(("DeployedStack", "DrillReport", "open_stack"), "topologies.scripting"),
+    **dict.fromkeys(("DeployedStack", "DrillReport", "ScriptedDrill", "open_stack"), "topologies.scripting"),
     "MappedCluster": "topologies.servers.cluster_client",
 }
 

@@ -2,20 +2,20 @@
 
 import logging
 import secrets
-from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
-from datetime import datetime
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from pathlib import Path
-from typing import Any, Literal, cast
+from typing import TYPE_CHECKING, Any, Literal, cast
 
 from redis import Redis, RedisCluster
 
 from topologies.docker.engine.docker_context import use_docker_context
 from topologies.docker.network.direct_addresses import fastest_connection
-from topologies.drills.events import Fault, Phase, Start
-from topologies.drills.history import read_history
 from topologies.drills.load.load_plan import Load, required_acks
-from topologies.errors import ExitCode, UsageError
+from topologies.drills.script.fault_methods import FaultMethods
+from topologies.drills.script.request import ScriptRequest
+from topologies.drills.script.result import DrillReport, ScriptedDrill, report_of
+from topologies.errors import UsageError
 from topologies.plan.outputs import with_primary
 from topologies.servers.application_client import application_client
 from topologies.servers.first_contact import first_contact
@@ -25,40 +25,23 @@ from topologies.stack.find_project import ProjectOptions, find_project
 from topologies.stack.stack import Stack
 from topologies.util.interruption import termination_as_interrupt
 
+if TYPE_CHECKING:
+    from topologies.drills.script.active_faults import ActiveFaults
+
+__all__ = ["DeployedStack", "DrillReport", "ScriptedDrill", "open_stack"]
+
 log = logging.getLogger(__name__)
 
 
-@dataclass(frozen=True)
-class DrillReport:
-    """What a drill found."""
+class DeployedStack(FaultMethods):
+    """A stack that is up, as `open_stack` returns it, with all [faults](#faults).
 
-    result: Literal["met", "missed", "unknown", "broken", "interrupted"]
-    """Only `met` is a pass. `unknown`: the drill could not tell; `broken`: the drill itself failed."""
-    summary: str
-    exit_code: ExitCode
-    figures: Mapping[str, tuple[float, ...]]
-    """The values of all repetitions, by the names that `drill run` prints. A figure that was not measured is missing."""
-    directory: Path
-    """The folder with `report.html` and the other files of the report."""
-
-    def fault_windows(self) -> list[tuple[float, float]]:
-        """The Unix times at which each fault began and was healed, to compare with your own measurements."""
-        origin, began, windows = 0.0, 0.0, []
-        for event in read_history(self.directory / "history.jsonl"):
-            if isinstance(event, Start):
-                origin = datetime.fromisoformat(event.wall).timestamp()
-            elif isinstance(event, Phase) and event.name == "fault":
-                began = origin + event.at / 1e9
-            elif isinstance(event, Fault) and event.stage == "heal":
-                windows.append((began, origin + event.until / 1e9))
-        return windows
-
-
-class DeployedStack:
-    """A stack that is up, as `open_stack` returns it. Open it again after another process has changed it."""
+    Open it again after another process has changed it.
+    """
 
     def __init__(self, stack: Stack) -> None:
         self._stack = stack
+        self._script_faults: ActiveFaults | None = None
         self.name: str = stack.name
         self.topology: str = stack.access().inventory.topology
 
@@ -84,7 +67,7 @@ class DeployedStack:
 
     def drill(
         self,
-        name: str,
+        name: str | Path,
         *,
         report: str | Path | None = None,
         repeat: int = 1,
@@ -93,17 +76,21 @@ class DeployedStack:
         clients: int = Load.clients,
         mode: Literal["plain", "wait", "waitaof"] = "plain",
         workloads: Sequence[str] = (),
+        with_command: str | None = None,
         up: bool = True,
         progress: Callable[[str], None] | None = None,
     ) -> DrillReport:
-        """Break the stack under load, heal it, and write a report. The arguments are the options of `drill run`.
+        """Break the stack under load, heal it, and write a report. The arguments are those of `drill run`.
 
+        `name` is a drill of the catalogue, or a file. `with_command` is `--with`.
         A missed objective is a result; a drill that cannot start raises ToolkitError. Ctrl-C and SIGTERM heal the stack, and
         then raise KeyboardInterrupt. `progress` gets a line for each step.
         """
         # These are slow to import, and many scripts only need a client.
         from topologies.docker.engine.engine_affinity import on_its_engine  # noqa: PLC0415
-        from topologies.drills import definition, run_drills, runner  # noqa: PLC0415
+        from topologies.drills import run_drills, runner  # noqa: PLC0415
+        from topologies.drills.drill_file import drill_named  # noqa: PLC0415
+        from topologies.drills.user_command import UserCommand, connection_now  # noqa: PLC0415
         from topologies.drills.workloads.registry import choose_workloads  # noqa: PLC0415
 
         if repeat < 1 or clients < 1 or rate < 0:
@@ -111,18 +98,20 @@ class DeployedStack:
         if mode not in ("plain", "wait", "waitaof"):
             raise UsageError(f"there is no mode {mode!r}; use plain, wait or waitaof")
         use_docker_context()
-        drill, access = definition.find(name), on_its_engine(self._stack).access()
+        drill = drill_named(name)
+        access = on_its_engine(self._stack).access()
         names = workloads if isinstance(workloads, str) else ",".join(workloads)
         chosen, notes = choose_workloads(names, access.inventory) if names else ((), ())
         request = runner.DrillRequest(
             drill=drill,
-            directory=Path(report or f"reports/{self.name}-{name}").absolute(),
+            directory=Path(report or f"reports/{self.name}-{drill.name}").absolute(),
             load=Load(clients=clients, rate=rate, mode=mode, acks=required_acks(mode, None, access.inventory.replicas)),
             repetitions=repeat,
             seed=secrets.randbits(31) if seed is None else seed,
             check_roles=up,
             workloads=chosen,
             notes=notes,
+            command=UserCommand(with_command, connection_now(self._stack.connection(), access)) if with_command else None,
         )
         with termination_as_interrupt():
             journal = run_drills.run_drill(access, request, progress or log.info)
@@ -130,8 +119,38 @@ class DeployedStack:
             raise KeyboardInterrupt
         if drill.traits.changes_logins:
             self._stack.reread()
-        figures = {figure.name: figure.values for figure in journal.figures}
-        return DrillReport(journal.result, journal.summary, journal.exit_code, figures, request.directory)
+        return report_of(journal, request.directory)
+
+    def primary(self, key: str | bytes | None = None) -> str:
+        from topologies.drills.script.active_faults import ActiveFaults  # noqa: PLC0415 - slow
+
+        faults = self._script_faults or ActiveFaults(self._stack.access())
+        return faults.choose("primary", key)[0].name
+
+    @property
+    def _faults(self) -> "ActiveFaults":
+        if self._script_faults is None:
+            raise UsageError(
+                f"nothing would heal a fault of stack {self.name} if this program ended; "
+                "inject it inside `with stack.under_load():`"
+            )
+        return self._script_faults
+
+    @contextmanager
+    def _run_script(self, request: ScriptRequest) -> Iterator[ScriptedDrill]:
+        from topologies.docker.engine.engine_affinity import on_its_engine  # noqa: PLC0415 - these are slow
+        from topologies.drills.script.active_faults import ActiveFaults  # noqa: PLC0415
+        from topologies.drills.script.stack_script import reserved_for_script, script_on_stack  # noqa: PLC0415
+
+        use_docker_context()
+        with reserved_for_script(on_its_engine(self._stack).access(), request.name):
+            access = self._stack.access()  # the previous holder of the lock may have changed the stack
+            self._script_faults = ActiveFaults(access, protects_data=True)
+            try:
+                with script_on_stack(access, self._script_faults, request) as drill:
+                    yield drill
+            finally:
+                self._script_faults = None
 
 
 def open_stack(

@@ -11,6 +11,8 @@ from topologies.docker.engine import engine_affinity
 from topologies.docker.engine.docker_client import address_of
 from topologies.drills import run_drills
 from topologies.drills.events import VERSION, Fault, Phase, Start, encode
+from topologies.drills.script.fault_methods import FaultMethods
+from topologies.testing import Sandbox
 
 
 @pytest.fixture
@@ -57,3 +59,23 @@ def test_only_a_healed_fault_has_a_window(tmp_path):
     ]
     (tmp_path / "history.jsonl").write_text("".join(f"{encode(event)}\n" for event in events))
     assert DrillReport("broken", "", ExitCode.BROKEN, {}, tmp_path).fault_windows() == [(102, 105)]
+
+
+def test_a_deployed_stack_and_a_sandbox_have_the_same_faults():
+    for name in (name for name in vars(FaultMethods) if not name.startswith("_") and name != "primary"):
+        assert getattr(DeployedStack, name) is getattr(Sandbox, name)
+
+
+def test_a_deployed_stack_refuses_a_fault_that_nothing_would_heal(stack):
+    with pytest.raises(UsageError, match="under_load"):
+        stack.crash()
+
+
+@pytest.mark.parametrize(
+    "wrong",
+    [{"name": "../up"}, {"rate": 0}, {"clients": 0}, {"max_loss_seconds": -1}, {"max_downtime_seconds": "5s"}],
+    ids=lambda wrong: next(iter(wrong)),
+)
+def test_a_wrong_argument_of_the_block_is_refused(stack, wrong):
+    with pytest.raises(UsageError, match=next(iter(wrong))):
+        stack.under_load(**wrong)

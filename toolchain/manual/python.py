@@ -11,6 +11,7 @@ from typing import Any
 
 import topologies
 from topologies import testing
+from topologies.drills.script.fault_methods import FaultMethods
 from topologies.paths import PROJECT_FOLDER
 
 PAGE = PROJECT_FOLDER / "docs" / "python.md"
@@ -18,6 +19,7 @@ TEMPLATE = Path(__file__).with_name("python.md.in")
 PUBLIC = {name: getattr(module, name) for module in (topologies, testing) for name in module.__all__}
 COMPONENTS = ("Standalone", "Replication", "Sentinel", "Cluster")
 INTERNAL_MEMBERS = ("access",)
+SHARED_METHODS = [name for name in vars(FaultMethods) if not name.startswith("_")]
 
 
 def definition(value: Any) -> Any:
@@ -66,7 +68,9 @@ def section(name: str) -> str:
     node = definition(PUBLIC[name])
     if isinstance(node, ast.FunctionDef):
         return f"### {name}\n\n`{signature(node)}`\n\n{ast.get_docstring(node)}"
-    listed = () if node.bases else members(node.body)  # a subclass has the interface of its base
+    has_own_interface = all(base in (object, FaultMethods) for base in PUBLIC[name].__bases__)
+    own = [member for member in node.body if getattr(member, "name", "") not in SHARED_METHODS]
+    listed = members(own) if has_own_interface else ()
     return "\n".join([f"### {name}\n\n{ast.get_docstring(node)}\n", *listed]).strip()
 
 
@@ -74,8 +78,11 @@ def page() -> str:
     errors = [value for value in PUBLIC.values() if inspect.isclass(value) and issubclass(value, Exception)]
     errors.sort(key=lambda error: len(error.__mro__))
     with_outputs = next(base for base in topologies.Cluster.__mro__ if "connection" in inspect.get_annotations(base))
+    shared_methods = [member for member in definition(FaultMethods).body if isinstance(member, ast.FunctionDef)]
     return Template(TEMPLATE.read_text()).substitute(
-        stacks="\n\n".join(map(section, ("open_stack", "DeployedStack", "DrillReport", "MappedCluster"))),
+        stacks="\n\n".join(map(section, ("open_stack", "DeployedStack", "MappedCluster"))),
+        faults=f"{inspect.getdoc(FaultMethods)}\n\n" + "\n".join(members(shared_methods)),
+        results="\n\n".join(map(section, ("ScriptedDrill", "DrillReport"))),
         components="\n".join(item(name, PUBLIC[name].__doc__) for name in COMPONENTS),
         outputs="\n".join(members(definition(with_outputs).body)),
         sandboxes="\n\n".join(map(section, ("sandbox", "Sandbox", "SandboxFactory"))),

@@ -1,6 +1,7 @@
 """A running sandbox, as tests use it."""
 
 import logging
+from contextlib import AbstractContextManager
 from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
@@ -10,6 +11,9 @@ from redis import Redis, RedisCluster
 
 from topologies.docker.containers.node_logs import NodeLogs
 from topologies.docker.engine.stack_engines import StackEngines
+from topologies.drills.script.fault_methods import WAIT_SECONDS, FaultMethods
+from topologies.drills.script.request import ScriptRequest
+from topologies.drills.script.result import ScriptedDrill
 from topologies.health.observing.observation import observe_fleet
 from topologies.operations.converge.converge import converge, reach_shape
 from topologies.servers.application_client import application_client
@@ -23,20 +27,13 @@ from topologies.throwaway.ready import flush
 from topologies.throwaway.stack import ThrowawayStack
 
 if TYPE_CHECKING:
-    from topologies.testing.faults import ActiveFaults
-
-WAIT_SECONDS = 60.0
+    from topologies.drills.script.active_faults import ActiveFaults
 
 log = logging.getLogger(__name__)
 
 
-class Sandbox:
-    """A throwaway stack and its faults.
-
-    A fault returns when its effect is proven, with a sentence that says so, and lasts until `heal`, `wait_until_healthy` or
-    `reset`. Its `target` is the name of a node or words such as `primary`, `replica`, `primary of shard 2` or `majority of
-    sentinels`. In a cluster, `key` chooses the shard that holds this key; the default is the first shard.
-    """
+class Sandbox(FaultMethods):
+    """A throwaway stack, with all [faults](#faults). They work with and without `under_load`."""
 
     def __init__(self, stack: ThrowawayStack, ca_file: Path | None) -> None:
         self.name: str = stack.name
@@ -74,75 +71,12 @@ class Sandbox:
         """A redis-py client for this topology, to arrange and check data. The user `admin` may send any command."""
         return application_client(self.access, user, **options)
 
-    def primary(self, key: str | bytes | None = None) -> str:
-        """The name of the node that is primary now."""
-        return self._faults.choose("primary", key)[0].name
-
     def logs(self, lines: int = 100) -> str:
         """The last lines of each node's log, merged by time."""
         inventory = self.access.inventory
         found, problems = NodeLogs(StackEngines(inventory), inventory.nodes, lines).read()
         unread = [f"{node}: {problem}" for node, problem in problems.items()]
         return "\n".join([*(f"{line.node} | {line.text}" for line in found), *unread])
-
-    def crash(self, target: str = "primary", *, key: str | bytes | None = None) -> str:
-        """Kill a node with SIGKILL, and keep it down."""
-        return self._faults.crash(self._faults.choose(target, key))
-
-    def crash_process(self, target: str = "primary", *, key: str | bytes | None = None) -> str:
-        """Kill only the server, as the OOM killer does. The node restarts by itself, and a failover needs no timeout."""
-        return self._faults.crash_process(self._faults.choose(target, key))
-
-    def hang(self, target: str = "primary", *, key: str | bytes | None = None) -> str:
-        """Freeze a server: its connections stay open, and nothing is answered."""
-        return self._faults.hang(self._faults.choose(target, key))
-
-    def isolate(self, target: str = "primary", *, key: str | bytes | None = None) -> str:
-        """Drop all packets between a node and everybody else, clients included."""
-        return self._faults.isolate(self._faults.choose(target, key))
-
-    def slow_link(self, target: str = "primary", *, key: str | bytes | None = None, kilobits: int = 256) -> str:
-        """Limit a node's outgoing traffic to `kilobits` per second."""
-        return self._faults.slow_link(self._faults.choose(target, key), kilobits)
-
-    def restart(self, target: str = "primary", *, key: str | bytes | None = None) -> str:
-        """Stop a node cleanly and start it, as for maintenance. A primary hands over first. Returns when all is healthy."""
-        return self._faults.restart(target, key)
-
-    def switchover(self, *, key: str | bytes | None = None) -> str:
-        """Make a replica the primary. If a fault has taken the primary away, this is a takeover."""
-        return self._faults.switchover(key)
-
-    def reshard(self, *, key: str | bytes | None = None) -> str:
-        """Move all slots of one shard to the others. Healing moves them back."""
-        return self._faults.reshard(self._faults.choose("primary", key))
-
-    def crash_primary(self, key: str | bytes | None = None) -> str:
-        """The same as `crash(key=key)`."""
-        return self.crash(key=key)
-
-    def hang_primary(self, key: str | bytes | None = None) -> str:
-        """The same as `hang(key=key)`."""
-        return self.hang(key=key)
-
-    def isolate_primary(self, key: str | bytes | None = None) -> str:
-        """The same as `isolate(key=key)`."""
-        return self.isolate(key=key)
-
-    def wait_for_failover(self, seconds: float = WAIT_SECONDS) -> None:
-        """Wait until replicas have replaced the primaries that faults took away. The faults stay."""
-        self._faults.wait_for_failover(seconds)
-
-    def heal(self) -> None:
-        """Undo all faults at once, whether a failover has happened or not."""
-        self._faults.heal()
-
-    def wait_until_healthy(self, seconds: float = WAIT_SECONDS) -> None:
-        """Wait for a pending failover, undo all faults, and wait until all nodes agree and are in sync."""
-        if self._faults.why_no_failover() is None:
-            self.wait_for_failover(seconds)
-        self.heal()
-        self._faults.wait_until_healthy(seconds)
 
     def reset(self) -> None:
         """Undo all faults and changes of parameters and users, and delete all keys, functions and scripts.
@@ -163,6 +97,11 @@ class Sandbox:
 
     @cached_property
     def _faults(self) -> "ActiveFaults":
-        from topologies.testing.faults import ActiveFaults  # noqa: PLC0415 - slow, and many tests have no fault
+        from topologies.drills.script.active_faults import ActiveFaults  # noqa: PLC0415 - slow, and many tests have no fault
 
         return ActiveFaults(self.access)
+
+    def _run_script(self, request: ScriptRequest) -> AbstractContextManager[ScriptedDrill]:
+        from topologies.drills.script.stack_script import script_on_stack  # noqa: PLC0415 - slow
+
+        return script_on_stack(self.access, self._faults, request)

@@ -5,6 +5,7 @@ output: the history, live. Standard error: one line of JSON per answer.
     {"do": "start", "origin": …}     -> {"clients": how many}; the time of the history counts from `origin` on that clock
     {"do": "last_acknowledged"}      -> {"lanes": {lane: start of its last acknowledged write}}
     {"do": "count"}                  -> {"operations": …, "acknowledged": …, "cpu_seconds": of this process}
+    {"do": "failures"}               -> {"errors": {name: how many writes it kept from being acknowledged}}
     {"do": "renew", "settings": …, "seconds": 8} -> {}; each client connects with these at a random moment from now
     {"do": "stop"}                   -> {"operations": recorded so far, "threads": still running}
     {"do": "audit", "seconds": 60}   -> {"chunks": read}
@@ -20,7 +21,7 @@ import random
 import sys
 import threading
 import time
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
@@ -112,6 +113,12 @@ class ClientAgent:
         acknowledged = sum(client.acknowledged for client in self.clients)
         return {"operations": self._operations, "acknowledged": acknowledged, "cpu_seconds": time.process_time()}
 
+    def failures(self) -> dict[str, Any]:
+        errors = Counter[str]()
+        for client in self.clients:
+            errors.update(dict(client.failures))  # a copy, because the client goes on counting
+        return {"errors": errors}
+
     def audit(self, seconds: float) -> dict[str, Any]:
         """The final read of every lane."""
         chunks = 0
@@ -183,6 +190,7 @@ def main() -> None:
             "stop": lambda _command: agent.stop(),
             "last_acknowledged": lambda _command: agent.last_acknowledged(),
             "count": lambda _command: agent.count(),
+            "failures": lambda _command: agent.failures(),
             "audit": lambda command: agent.audit(command["seconds"]),
             "tidy": lambda _command: agent.tidy(),
         }

@@ -3,7 +3,7 @@
 import contextlib
 import threading
 import time
-from collections import deque
+from collections import Counter, deque
 from typing import Any
 
 import redis
@@ -65,6 +65,8 @@ class ClientThread(threading.Thread):
         self.reserved = 0
         self.operations = 0
         self.acknowledged = 0
+        self.failures: Counter[str] = Counter()
+        """How many writes were not acknowledged, by error."""
         self.last_acknowledged_start = 0
         self._renewal: tuple[float, ClientSettings] | None = None
 
@@ -189,6 +191,8 @@ class ClientThread(threading.Thread):
             self.last_acknowledged_start = start - self._origin
             if self._request.sends > 1:
                 error_name = f"sent-{self._request.sends}-times"
+        else:
+            self.failures[error_name or outcome] += 1
         self._record("w", value, start, end, planned, outcome, error_name)
 
     def _missing_confirmation(self, client: Any, key: str) -> str | None:

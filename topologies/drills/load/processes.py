@@ -2,6 +2,7 @@
 
 import contextlib
 import tempfile
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict, dataclass, field, replace
@@ -113,6 +114,10 @@ class LoadProcesses:
     def operations(self) -> int:
         """How many requests were sent so far."""
         return sum(int(process.ask("count")["operations"]) for process in self.clients.values())
+
+    def failures(self) -> Counter[str]:
+        """How many writes on the main side were not acknowledged so far, by error."""
+        return Counter(self.clients[MAIN].ask("failures")["errors"])
 
     def stop(self) -> int:
         """End the load; returns how many operations were recorded. Raises LoadFailed if a client does not end."""

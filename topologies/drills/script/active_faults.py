@@ -1,4 +1,4 @@
-"""The faults that are in force in a sandbox. They are those of the drills, without load and without a schedule."""
+"""The faults that are in force in a stack. They are those of the drills, without a schedule."""
 
 import logging
 import random
@@ -16,6 +16,9 @@ from topologies.drills.faults.process import Hang, KillAndKeepDown
 from topologies.drills.faults.process_crash import CrashProcess
 from topologies.drills.faults.rolling_restart import DockerRestart
 from topologies.drills.faults.targets import Roles, choose_targets
+from topologies.drills.script.failover import failover_problem, why_no_failover
+from topologies.drills.script.rejoin import reconnections, unanswered_ping
+from topologies.drills.script.steps import Steps
 from topologies.errors import ToolkitError, UsageError
 from topologies.health.diagnosing.problems import shape_problems
 from topologies.health.observing.endpoint_routes import misrouted_endpoints
@@ -27,8 +30,6 @@ from topologies.operations.switchover import switchover
 from topologies.plan.stop_order import stop_order
 from topologies.servers.node_connections import Fleet
 from topologies.stack.inventory import Access, NodeEntry
-from topologies.testing.failover import failover_problem, why_no_failover
-from topologies.testing.rejoin import reconnections, unanswered_ping
 from topologies.util.waiting import Deadline, wait_until
 
 Key = str | bytes | None
@@ -42,8 +43,14 @@ log = logging.getLogger(__name__)
 
 
 class ActiveFaults:
-    def __init__(self, access: Access) -> None:
+    """With `protects_data`, a fault is refused that would end the last copy of data that is in memory only."""
+
+    def __init__(self, access: Access, *, protects_data: bool = False) -> None:
+        self.steps: Steps | None = None
+        """Records the faults while a drill runs."""
+        self.has_resharded = False
         self._access = access
+        self._protects_data = protects_data
         self._containers = StackContainers(access.inventory)
         self._faults: list[Fault] = []
         self._reshards: list[Reshard] = []
@@ -73,12 +80,17 @@ class ActiveFaults:
         return nodes
 
     def crash(self, targets: Targets) -> str:
+        self._protect_last_copies(targets)
         return self._take_away(KillAndKeepDown(self._containers, targets))
 
     def crash_process(self, targets: Targets) -> str:
-        if self._access.inventory.declared.restart_policy == "never":
+        inventory = self._access.inventory
+        hits_primary = any(node.name in self._serving.primaries.values() for node in targets)
+        awaits_takeover = hits_primary and inventory.topology == "replication" and not inventory.declared.uses_aof
+        if inventory.declared.restart_policy == "never" or awaits_takeover:  # only the heal brings such a node back
             return self.crash(targets)
-        self._has_lost_primary |= any(node.name in self._serving.primaries.values() for node in targets)
+        self._protect_last_copies(targets)
+        self._has_lost_primary |= hits_primary
         return self._inject(CrashProcess(self._containers, targets, self._access))
 
     def hang(self, targets: Targets) -> str:
@@ -97,19 +109,28 @@ class ActiveFaults:
         if self._away:
             raise UsageError("a restart ends when all nodes are healthy; call wait_until_healthy() first")
         targets, primaries = self.choose(target, key), tuple(self._roles.primaries.values())
+        for node in targets:
+            self._protect_last_copies([node])
         return self._inject(DockerRestart(self._containers, stop_order(targets, primaries), self._problem))
 
     def switchover(self, key: Key) -> str:
         shard = self._shard_of(key)
+        if self.steps is None:
+            return self._switch_over(shard)
+        return self.steps.inject("switchover", [self._roles.primaries[shard]], lambda: self._switch_over(shard))
+
+    def _switch_over(self, shard: int) -> str:
         done = switchover(self._access, shard=shard, takeover=self._roles.primaries.get(shard) in self._away)
         self._roles = Roles(self._roles.inventory, {**self._roles.primaries, shard: done.new})
         return f"{done.new} is primary after {done.took_seconds:.3f} s"
 
     def reshard(self, targets: Targets) -> str:
         if self._access.inventory.topology != "cluster":
-            raise UsageError(f"only a cluster has slots, and this sandbox is {self._access.inventory.topology}")
-        self._reshards.append(reshard := Reshard(self._containers, targets, self._access, log.info))
-        done = f"{reshard.inject()}: {reshard.evidence()}"
+            raise UsageError(f"only a cluster has slots, and {self._access.inventory.stack} is {self._access.inventory.topology}")
+        reshard = Reshard(self._containers, targets, self._access, log.info)
+        self._reshards.append(reshard)
+        self.has_resharded = True
+        done = self._inject_and_prove(reshard)
         if not self._away:  # the next fault may need every remaining vote
             self.wait_until_healthy(HEALTHY_SECONDS)
         return done
@@ -133,6 +154,9 @@ class ActiveFaults:
     def why_no_failover(self) -> str | None:
         return why_no_failover(self._serving, self._away, self._has_lost_primary)
 
+    def is_failover_due(self) -> bool:
+        return self.why_no_failover() is None
+
     def wait_for_failover(self, seconds: float) -> None:
         if reason := self.why_no_failover():
             raise UsageError(f"there will be no failover: {reason}")
@@ -140,14 +164,19 @@ class ActiveFaults:
 
     def heal(self, hurry: bool = False) -> None:
         """Undo all faults in reverse order. With `hurry`, demote returning primaries without waiting for the sentinels."""
+        if self.steps is None or not (self._faults or self._reshards):
+            self._heal(hurry)
+            return
+        began = self.steps.run.now()
+        self.steps.record_heal("; ".join(self._heal(hurry)), began=began)
+
+    def _heal(self, hurry: bool) -> list[str]:
         inventory = self._access.inventory
         is_manual = inventory.topology == "replication"
         if is_manual and self._roles.primaries.get(1) in self._away and self._primary_needs_takeover():
             self.switchover(None)
         returning, crashed = set(self._away), self._crashed
-        while self._faults:
-            log.info("%s", self._faults[-1].heal())
-            self._faults.pop()
+        done = self._heal_faults()
         self._away.clear()
         self._has_lost_primary = False
         if returning and (is_manual or (hurry and inventory.sentinels)):
@@ -156,8 +185,25 @@ class ActiveFaults:
             self._reconnect(crashed)
         while self._reshards:
             self.wait_until_healthy(HEALTHY_SECONDS)
-            log.info("%s", self._reshards[-1].heal())
+            done.append(self._reshards[-1].heal())
             self._reshards.pop()
+        for sentence in done:
+            log.info("%s", sentence)
+        return done
+
+    def _heal_faults(self) -> list[str]:
+        """A fault that cannot be healed stays in the list, and does not keep the others in force."""
+        done = []
+        errors = []
+        for fault in reversed(self._faults.copy()):
+            try:
+                done.append(fault.heal())
+                self._faults.remove(fault)
+            except ToolkitError as error:
+                errors.append(error)
+        if errors:
+            raise errors[0]
+        return done
 
     def wait_until_healthy(self, seconds: float) -> None:
         wait_until("a healthy stack", self._problem, seconds, POLL_SECONDS)
@@ -180,8 +226,21 @@ class ActiveFaults:
     def _inject(self, fault: Fault) -> str:
         self._faults.append(fault)
         fault.prepare()
-        done = fault.inject()
-        return f"{done}: {fault.evidence()}"
+        return self._inject_and_prove(fault)
+
+    def _inject_and_prove(self, fault: Fault) -> str:
+        if self.steps is None:
+            return f"{fault.inject()}: {fault.evidence()}"
+        done = self.steps.inject(fault.name, fault.names, fault.inject)
+        return f"{done}: {self.steps.prove(fault.name, fault.names, fault.evidence)}"
+
+    def _protect_last_copies(self, targets: Targets) -> None:
+        if not self._protects_data:
+            return
+        ended = self._crashed | {node.name for node in targets}
+        running_shards = {node.shard for node in self._roles.inventory.data_nodes if node.name not in ended}
+        if any(not node.is_sentinel and node.shard not in running_shards for node in targets):
+            steady_state.protect_data(self._access, observe_stack(self._access))
 
     def _shard_of(self, key: Key) -> int:
         """Refresh roles and slots, and return the shard that holds `key`; without a key, the first one that has slots."""

@@ -4,7 +4,7 @@ import pytest
 
 from tests.unit.drills.stacks import inventory
 from topologies.drills.faults.targets import Roles
-from topologies.testing.failover import why_no_failover
+from topologies.drills.script.failover import why_no_failover
 
 
 @pytest.mark.parametrize(

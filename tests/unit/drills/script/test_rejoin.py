@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from tests.unit.observations import blank, entry, inventory_of, observed, primary, replica, replicated, silent, watched
-from topologies.testing.rejoin import reconnections, unanswered_ping
+from topologies.drills.script.rejoin import reconnections, unanswered_ping
 
 STACK = inventory_of("replication")
 FIRST = STACK.node("node-1")
