@@ -11,9 +11,10 @@ import importlib
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
+    from topologies.drills.external.external_redis import ExternalRedis
     from topologies.errors import Busy, CheckFailed, ExitCode, InvalidInput, ToolkitError, Undetermined, Unreachable, UsageError
     from topologies.provision.component import Cluster, Replication, Sentinel, Standalone
-    from topologies.scripting import DeployedStack, DrillReport, ScriptedDrill, open_stack
+    from topologies.scripting import DeployedStack, DrillReport, ScriptedDrill, open_redis, open_stack
     from topologies.servers.cluster_client import MappedCluster
 
 __version__ = "0.7.0"
@@ -26,6 +27,7 @@ __all__ = [
     "DeployedStack",
     "DrillReport",
     "ExitCode",
+    "ExternalRedis",
     "InvalidInput",
     "MappedCluster",
     "Replication",
@@ -36,13 +38,15 @@ __all__ = [
     "Undetermined",
     "Unreachable",
     "UsageError",
+    "open_redis",
     "open_stack",
 ]
 _MODULES = {
     **dict.fromkeys(("Busy", "CheckFailed", "ExitCode", "InvalidInput"), "topologies.errors"),
     **dict.fromkeys(("ToolkitError", "Undetermined", "Unreachable", "UsageError"), "topologies.errors"),
     **dict.fromkeys(("Cluster", "Replication", "Sentinel", "Standalone"), "topologies.provision.component"),
-    **dict.fromkeys(("DeployedStack", "DrillReport", "ScriptedDrill", "open_stack"), "topologies.scripting"),
+    **dict.fromkeys(("DeployedStack", "DrillReport", "ScriptedDrill", "open_redis", "open_stack"), "topologies.scripting"),
+    "ExternalRedis": "topologies.drills.external.external_redis",
     "MappedCluster": "topologies.servers.cluster_client",
 }
 

@@ -1,11 +1,13 @@
-"""A deployed stack for users' scripts. Import these names from `topologies`."""
+"""Deployed stacks and external Redis servers for users' scripts. Import these names from `topologies`."""
 
 import logging
+import os
 import secrets
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal, cast
+from urllib.parse import unquote, urlsplit
 
 from redis import Redis, RedisCluster
 
@@ -26,9 +28,12 @@ from topologies.stack.stack import Stack
 from topologies.util.interruption import termination_as_interrupt
 
 if TYPE_CHECKING:
+    from topologies.drills.external.address import Address
+    from topologies.drills.external.external_redis import ExternalRedis
     from topologies.drills.script.active_faults import ActiveFaults
+    from topologies.migration.source_login import LoginFiles
 
-__all__ = ["DeployedStack", "DrillReport", "ScriptedDrill", "open_stack"]
+__all__ = ["DeployedStack", "DrillReport", "ScriptedDrill", "open_redis", "open_stack"]
 
 log = logging.getLogger(__name__)
 
@@ -163,3 +168,50 @@ def open_stack(
     """Find a stack as `--stack`, `--project`, `--pulumi-stack` and `--outputs` do. Raises ToolkitError if it is not up."""
     options = ProjectOptions(str(project) if project else None, pulumi_stack, str(outputs) if outputs else None)
     return DeployedStack(find_project(name, options).stack(name))
+
+
+def open_redis(
+    url: str,
+    *,
+    password: str | None = None,
+    ca: str | Path | None = None,
+    cert: str | Path | None = None,
+    key: str | Path | None = None,
+) -> "ExternalRedis":
+    """Name any Redis for a drill, as `drill against` does: `redis://USER@HOST:PORT`, or `rediss://` for TLS.
+
+    The password may also be in the URL or in REDIS_SOURCE_PASSWORD, and that of sentinels in REDIS_SENTINEL_PASSWORD. `ca`,
+    `cert` and `key` are PEM files. Nothing connects before the drill begins.
+    """
+    from topologies.drills.external.external_redis import ExternalRedis  # noqa: PLC0415 - these are slow
+    from topologies.migration.source_login import LoginFiles  # noqa: PLC0415
+
+    parts = urlsplit(url if "://" in url else f"redis://{url}")
+    if parts.password is not None:
+        password = password or unquote(parts.password)
+        url = parts._replace(netloc=f"{parts.username}@{parts.netloc.rpartition('@')[2]}").geturl()
+    files = LoginFiles(None, *(Path(file) if file else None for file in (ca, cert, key)))
+    return ExternalRedis(read_address(url, files, password))
+
+
+def read_address(url: str, files: "LoginFiles", password: str | None = None) -> "Address":
+    """Read an address and its login as `migrate --from` does. Raises UsageError or InvalidInput."""
+    from topologies.drills.external.address import Address  # noqa: PLC0415 - these are slow
+    from topologies.migration.source import SourceAddress  # noqa: PLC0415
+    from topologies.migration.source_login import SENTINEL_PASSWORD, read_login  # noqa: PLC0415
+
+    named = SourceAddress.parse(url)
+    login = read_login(named, files)
+    if files.authority and not named.is_encrypted:
+        raise UsageError("a CA is for a server with TLS; begin the address with rediss://")
+    return Address(
+        host=named.host,
+        port=named.port,
+        path=named.service,
+        user=login.user,
+        password=password or login.password,
+        sentinel_password=os.environ.get(SENTINEL_PASSWORD, ""),
+        ca=login.ca,
+        certificate=login.certificate,
+        is_private_ca=login.is_private_ca,
+    )

@@ -2,7 +2,7 @@
 
 import ast
 import inspect
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import zip_longest
 from operator import attrgetter
 from pathlib import Path
@@ -68,9 +68,11 @@ def section(name: str) -> str:
     node = definition(PUBLIC[name])
     if isinstance(node, ast.FunctionDef):
         return f"### {name}\n\n`{signature(node)}`\n\n{ast.get_docstring(node)}"
-    has_own_interface = all(base in (object, FaultMethods) for base in PUBLIC[name].__bases__)
-    own = [member for member in node.body if getattr(member, "name", "") not in SHARED_METHODS]
-    listed = members(own) if has_own_interface else ()
+    listed: Iterable[str] = ()  # a subclass has the interface of its base
+    if not node.bases:
+        listed = members(node.body)
+    elif issubclass(PUBLIC[name], FaultMethods):  # the section on faults lists those
+        listed = members([member for member in node.body if getattr(member, "name", "") not in SHARED_METHODS])
     return "\n".join([f"### {name}\n\n{ast.get_docstring(node)}\n", *listed]).strip()
 
 
@@ -82,6 +84,7 @@ def page() -> str:
     return Template(TEMPLATE.read_text()).substitute(
         stacks="\n\n".join(map(section, ("open_stack", "DeployedStack", "MappedCluster"))),
         faults=f"{inspect.getdoc(FaultMethods)}\n\n" + "\n".join(members(shared_methods)),
+        external="\n\n".join(map(section, ("open_redis", "ExternalRedis"))),
         results="\n\n".join(map(section, ("ScriptedDrill", "DrillReport"))),
         components="\n".join(item(name, PUBLIC[name].__doc__) for name in COMPONENTS),
         outputs="\n".join(members(definition(with_outputs).body)),

@@ -1,9 +1,11 @@
-"""Break a running stack while clients write to it, and report what was lost and for how long writes were refused."""
+"""Break a running stack, or any Redis, while clients write to it, and report what was lost and for how long writes stopped."""
 
+import getpass
 import random
+import sys
 import time
 from collections.abc import Mapping, Sequence
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from pathlib import Path
 from typing import Annotated, Any, Literal
 
@@ -15,11 +17,15 @@ from topologies.commands._command import JsonOption, StackOption, make_console, 
 from topologies.drills import run_drills as drills
 from topologies.drills.definition import catalogue
 from topologies.drills.drill_file import drill_named, json_schema
+from topologies.drills.external.address import Address
+from topologies.drills.external.external_redis import TIMEOUT_SECONDS, ExternalRedis, check_commands, check_options
+from topologies.drills.external.layout import Layout, LoginRefused, discover
+from topologies.drills.external.scenario import announcement, load_for
 from topologies.drills.faults.heal import heal_stack, wait_until_healed
 from topologies.drills.faults.host_loss import PowerSwitch
 from topologies.drills.judge.verdict import Verdict
 from topologies.drills.leftover_keys import remove_leftover_keys
-from topologies.drills.load.load_plan import Load, required_acks
+from topologies.drills.load.load_plan import KEY_PREFIX, Load, required_acks
 from topologies.drills.lock import drill_lock
 from topologies.drills.report import journal as journals
 from topologies.drills.report.files import COMMAND_LOG
@@ -30,6 +36,8 @@ from topologies.drills.user_command import UserCommand, connection_now
 from topologies.drills.workloads.database import parse_postgres_url
 from topologies.drills.workloads.registry import WORKLOADS, choose_workloads
 from topologies.errors import ExitCode, InvalidInput, ToolkitError, UsageError
+from topologies.migration.source_login import PASSWORD, LoginFiles
+from topologies.scripting import read_address
 from topologies.util.plural import plural
 from topologies.util.progress import Report
 from topologies.util.user_files import read_user_text
@@ -173,6 +181,96 @@ def run_drill(
     return journal.exit_code
 
 
+@app.command()
+def against(
+    url: Annotated[
+        str,
+        typer.Argument(
+            metavar="URL",
+            help="A server, proxy, sentinel or cluster node: redis://USER@HOST:PORT, or rediss://.",
+            show_default=False,
+        ),
+    ],
+    inject: Annotated[str, typer.Option(metavar="COMMAND", help="A shell line that makes the fault.", show_default=False)],
+    heal: Annotated[
+        str | None, typer.Option(metavar="COMMAND", help="A shell line that undoes it; it runs whatever happens.")
+    ] = None,
+    max_downtime: Annotated[
+        float | None, typer.Option(min=0, metavar="SECONDS", help="How long a shard may refuse writes; default: not judged.")
+    ] = None,
+    max_loss: Annotated[
+        float | None,
+        typer.Option(min=0, metavar="SECONDS", help="Seconds of acknowledged writes that a shard may lose; default: not judged."),
+    ] = None,
+    timeout: Annotated[
+        float, typer.Option(metavar="SECONDS", help="Limit of each wait: for an effect, for writes, for the servers to settle.")
+    ] = TIMEOUT_SECONDS,
+    rate: Annotated[float, typer.Option(metavar="N", help="Writes per second of all clients together, at most.")] = Load.rate,
+    clients: ClientsOption = Load.clients,
+    prefix: Annotated[str, typer.Option(metavar="TEXT", help="The beginning of the drill's keys.")] = KEY_PREFIX,
+    password_file: Annotated[
+        Path | None, typer.Option(metavar="FILE", help=f"The password; default: {PASSWORD}, or a prompt.")
+    ] = None,
+    ca: Annotated[Path | None, typer.Option(metavar="FILE", help="The CA of the servers; default: public ones.")] = None,
+    cert: Annotated[Path | None, typer.Option(metavar="FILE", help="A client certificate, if the servers want one.")] = None,
+    key: Annotated[Path | None, typer.Option(metavar="FILE", help="Its key, unless that is in the same file.")] = None,
+    report: Annotated[
+        Path | None, typer.Option(metavar="DIR", help="Where the report goes; default: reports/HOST-PORT-against.")
+    ] = None,
+    dry_run: Annotated[bool, typer.Option("--dry-run", help="Say what the drill would do, and change nothing.")] = False,
+    as_json: JsonOption = False,
+) -> ExitCode:
+    """Measure what your own fault costs on any Redis; it needs no stack.
+
+    Clients write while --inject runs, until writes are back. After --heal, every acknowledged write is read back.
+    """
+    check_commands(inject, heal)
+    check_options(prefix, timeout)
+    address, layout = log_in(read_address(url, LoginFiles(password_file, ca, cert, key)))
+    console = make_console(stderr=True)
+    console.print(
+        address.redacted(f"The fault is `{inject}`, and " + (f"the heal is `{heal}`." if heal else "there is no heal."))
+    )
+    if dry_run:
+        plan = announcement(address, layout, load_for(layout, clients=clients, rate=rate), prefix)
+        if as_json:
+            print_json({"plan": plan})
+        else:
+            make_console().print("\n".join(plan))
+        return ExitCode.OK
+    external = ExternalRedis(address)
+    with external.under_load(
+        "against",
+        max_downtime_seconds=max_downtime,
+        max_loss_seconds=max_loss,
+        report=report,
+        rate=rate,
+        clients=clients,
+        progress=progress_on(console),
+        prefix=prefix,
+        timeout_seconds=timeout,
+    ) as drill:
+        external.inject(inject, heal=heal)
+    directory = drill.report.directory
+    journal = journals.load(directory)
+    if as_json:
+        print_json(summary_of(journal, directory))
+    else:
+        show_journal(journal, directory, with_notes=True)
+    return journal.exit_code
+
+
+def log_in(address: Address) -> tuple[Address, Layout]:
+    """Find out what answers at an address, and prompt for a password if one is needed and missing."""
+    try:
+        return address, discover(address)
+    except LoginRefused as error:
+        if address.password or not sys.stdin.isatty():
+            raise LoginRefused(error, f"; set {PASSWORD}, or name a file with --password-file") from None
+    address = replace(address, password=getpass.getpass(f"password for {address}: "))
+    return address, discover(address)
+
+
 def new_seed() -> int:
     return random.SystemRandom().randrange(2**31)
 
@@ -300,7 +398,7 @@ def show_summaries(summaries: Sequence[Mapping[str, Any]]) -> None:
     make_console().print(table)
 
 
-def show_journal(journal: Journal, directory: Path) -> None:
+def show_journal(journal: Journal, directory: Path, *, with_notes: bool = False) -> None:
     """Print the figures and the result of a drill."""
     console = make_console()
     table = Table(title=f"{journal.drill.title} on {journal.stack}", title_justify="left", box=None, pad_edge=False)
@@ -315,6 +413,9 @@ def show_journal(journal: Journal, directory: Path) -> None:
     show_workloads(journal)
     for command in journal.commands:
         console.print(f"run {command.repetition}: {command.sentence}; its output is in {directory / COMMAND_LOG}")
+    if with_notes:
+        for note in journal.notes:
+            console.print(f"note: {note}")
     for problem in journal.problems:
         console.print(f"problem: {problem}")
     console.print(f"{journal.result}: {journal.summary}")

@@ -196,5 +196,6 @@ def _refusal(path: Path, document: YamlDocument, problems: Mapping[str, str]) ->
     for field, rest in problems.items():
         section = field.rpartition(".")[0]
         line = document.lines.get(field) or document.lines.get(section) or "line 1"
-        sentences.append(f"{line}: {field} {rest}")
-    return InvalidInput(f"{path} is not a valid drill; the format is in {guide('own-drills')}", tuple(sentences))
+        sentences.append((int(line.removeprefix("line ")), f"{line}: {field} {rest}"))
+    in_order = tuple(sentence for _, sentence in sorted(sentences))
+    return InvalidInput(f"{path} is not a valid drill; the format is in {guide('own-drills')}", in_order)

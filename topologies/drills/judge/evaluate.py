@@ -50,7 +50,8 @@ class Criteria:
     nodes: tuple[str, ...]
     observers: tuple[str, ...]
     objectives: Objectives
-    policy: FailurePolicy
+    policy: FailurePolicy | None
+    """None for an external Redis, which has declared nothing and whose nodes the drill does not watch."""
     roles_kept: bool = False
     """Whether a `pulumi up` after the last repetition must have kept all roles."""
     workloads: tuple[str, ...] = ()
@@ -60,6 +61,8 @@ class Criteria:
     """Whether the applications waited for every replica after each write."""
     slots_move: bool = False
     """Whether slots move from shard to shard during the drill."""
+    writes_name_nodes: bool = True
+    """Whether a client can tell which node has acknowledged a write. Behind somebody's proxy it cannot."""
 
 
 @dataclass(frozen=True)
@@ -179,11 +182,18 @@ class RepetitionJudge:
         return seconds, seconds * SECOND / (end - start)
 
     def _check(self, is_last: bool, stalled: float) -> tuple[Check, ...]:
+        policy = self._criteria.policy
         checks = [
-            self._quality.check(), self._unavailability.check_steady(), self._check_window(stalled), self._lost.check(),
-            check_phantom_values(self._ledger, self._quality), self._split_brain.check(), self._one_primary.check(),
-            self._views.check(),
-        ]  # fmt: skip
+            self._quality.check(),
+            self._unavailability.check_steady(),
+            self._check_window(stalled),
+            self._lost.check(),
+            check_phantom_values(self._ledger, self._quality),
+        ]
+        if self._criteria.writes_name_nodes:
+            checks.append(self._split_brain.check())
+        if policy is not None:
+            checks += [self._one_primary.check(), self._views.check()]
         optional = (
             self._lost.check_before_backup(),
             self._survival.check(),
@@ -193,7 +203,7 @@ class RepetitionJudge:
         checks += [check for check in optional if check is not None]
         if self._stale.reads:
             checks.append(self._stale.check())
-        if self._criteria.policy.replicas:
+        if policy is not None and policy.replicas:
             checks.append(self._redundancy.check())
         if self._criteria.roles_kept and is_last:
             checks.append(self._roles.check())
@@ -216,7 +226,7 @@ class RepetitionJudge:
         """Applications that wait for every replica are promised what such applications can be promised."""
         criteria = self._criteria
         objectives = criteria.objectives
-        if criteria.waits and criteria.policy.writes == "plain":
+        if criteria.waits and criteria.policy is not None and criteria.policy.writes == "plain":
             objectives = default_objectives(replace(criteria.policy, writes="wait-all"))
         budget = objectives.lost.get(criteria.kind, 0.0)
         return self._workloads.findings(budget, criteria.waits, self._timeline.zero, self._unavailability.outages())

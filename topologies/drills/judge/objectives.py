@@ -95,7 +95,9 @@ class Measured:
     """
 
 
-def compare_with_objectives(objectives: Objectives, policy: FailurePolicy, measured: Measured) -> tuple[ObjectiveResult, ...]:
+def compare_with_objectives(
+    objectives: Objectives, policy: FailurePolicy | None, measured: Measured
+) -> tuple[ObjectiveResult, ...]:
     """The results of all objectives that apply to the kind of fault."""
     results = (
         _compare_unavailable(objectives, policy, measured),
@@ -133,7 +135,7 @@ def _seconds(value: float | None) -> str:
     return "not known" if value is None else f"{value:.3f} s"
 
 
-def _compare_unavailable(objectives: Objectives, policy: FailurePolicy, measured: Measured) -> ObjectiveResult:
+def _compare_unavailable(objectives: Objectives, policy: FailurePolicy | None, measured: Measured) -> ObjectiveResult:
     limit = objectives.unavailable.get(measured.kind, "any")
     name, value = "unavailable", measured.unavailable
     if measured.still_refusing:
@@ -143,9 +145,9 @@ def _compare_unavailable(objectives: Objectives, policy: FailurePolicy, measured
     if limit == "any":
         return ObjectiveResult(name, "measured only", None, value, _verdict(inf, value), text)
     if limit == "bound":
-        bound = policy.failover(measured.kind)
+        bound = policy.failover(measured.kind) if policy else None
         if bound is None:
-            reason = f"there is no bound for {measured.kind} on {policy.timing.topology}"
+            reason = f"there is no bound for {measured.kind} on {policy.timing.topology if policy else 'this target'}"
             return ObjectiveResult(name, "bound", None, value, Verdict.UNKNOWN, reason)
         limit = bound.with_slack
         allowed = f"{limit:.2f} s ({bound.formula}, plus 10 %)"
@@ -174,8 +176,10 @@ def _compare_lost(objectives: Objectives, measured: Measured) -> ObjectiveResult
     return ObjectiveResult("lost", f"{budget:g} s of writes", budget, span, _verdict(budget, span, is_complete), text)
 
 
-def _compare_two_primaries(objectives: Objectives, policy: FailurePolicy, measured: Measured) -> ObjectiveResult | None:
-    limit = policy.isolated_seconds if objectives.two_primaries == "bound" else objectives.two_primaries
+def _compare_two_primaries(objectives: Objectives, policy: FailurePolicy | None, measured: Measured) -> ObjectiveResult | None:
+    limit = objectives.two_primaries
+    if limit == "bound":
+        limit = policy.isolated_seconds if policy else None
     is_complete = measured.two_primaries_is_complete
     return _compare_seconds("two-primaries", "two primaries at once", limit, measured.two_primaries, is_complete)
 

@@ -7,11 +7,12 @@ output: the history, live. Standard error: one line of JSON per answer.
     {"do": "count"}                  -> {"operations": …, "acknowledged": …, "cpu_seconds": of this process}
     {"do": "failures"}               -> {"errors": {name: how many writes it kept from being acknowledged}}
     {"do": "renew", "settings": …, "seconds": 8} -> {}; each client connects with these at a random moment from now
-    {"do": "stop"}                   -> {"operations": recorded so far, "threads": still running}
-    {"do": "audit", "seconds": 60}   -> {"chunks": read}
+    {"do": "stop"}                   -> {"operations": recorded so far, "threads": still running, "exhausted": see most_writes}
+    {"do": "audit", "seconds": 60, "may_have_evicted": false} -> {"chunks": read}
     {"do": "tidy"}                   -> {"left": keys that could not be removed}
 
-When standard input ends, the drill is gone: the load stops.
+When standard input ends, the drill is gone: the load stops. The clients of an external Redis then remove their keys, and the
+process exits with 1 if some are left.
 """
 
 import gc
@@ -28,7 +29,8 @@ from typing import Any
 
 from topologies.drills.events import FinalRead, encode
 from topologies.drills.load.client_thread import ClientThread
-from topologies.drills.load.final_read import read_lane, remove_lane
+from topologies.drills.load.connections import encrypt_for
+from topologies.drills.load.final_read import read_lane, remove_lane, without_evictable
 from topologies.drills.load.heartbeat import Heartbeat
 from topologies.drills.load.process_settings import ClientSettings
 from topologies.drills.load.requests import track_requests
@@ -42,6 +44,7 @@ JOIN_SECONDS = 10.0
 CONNECT_SECONDS = 60.0
 """A hundred clients of a hundred nodes take 8 s of processor time. Clients that are not connected by then begin late."""
 READERS = 8
+CLEAN_UP_POLL_SECONDS = 0.5
 
 
 class ClientAgent:
@@ -50,6 +53,7 @@ class ClientAgent:
     def __init__(self, settings: ClientSettings, send: Callable[[bytes], None]) -> None:
         self._settings = settings
         self._origin = 0
+        self._is_tidy = True
         self._send = send
         self._ended = threading.Event()
         self._sending = threading.Lock()
@@ -71,6 +75,7 @@ class ClientAgent:
 
     def start(self, origin: int) -> dict[str, Any]:
         self._origin = origin
+        self._is_tidy = False
         for client in self.clients:
             client.declare(origin)
         self.flush()
@@ -100,7 +105,11 @@ class ClientAgent:
         for client in self.clients:
             client.join(deadline.left)
         self.flush()
-        return {"operations": self._operations, "threads": sum(client.is_alive() for client in self.clients)}
+        return {
+            "operations": self._operations,
+            "threads": sum(client.is_alive() for client in self.clients),
+            "exhausted": any(client.is_exhausted for client in self.clients),
+        }
 
     @property
     def _operations(self) -> int:
@@ -119,26 +128,42 @@ class ClientAgent:
             errors.update(dict(client.failures))  # a copy, because the client goes on counting
         return {"errors": errors}
 
-    def audit(self, seconds: float) -> dict[str, Any]:
+    def audit(self, seconds: float, *, may_have_evicted: bool) -> dict[str, Any]:
         """The final read of every lane."""
         chunks = 0
 
         def record(final_read: FinalRead) -> None:
             nonlocal chunks
+            if may_have_evicted:
+                final_read = without_evictable(final_read)
             with self._sending:
                 chunks += 1
                 self._send(encode(final_read).encode() + b"\n")
 
         with ThreadPoolExecutor(READERS) as pool:
             for client in self.clients:
-                pool.submit(read_lane, self._settings, client.lane, client.reserved, self._origin, seconds, record)
+                pool.submit(read_lane, self._settings, client.lane, client.reserved, self._origin, seconds=seconds, record=record)
         return {"chunks": chunks}
 
     def tidy(self) -> dict[str, Any]:
         """Remove what all lanes wrote."""
         with ThreadPoolExecutor(READERS) as pool:
             left = pool.map(lambda client: remove_lane(self._settings, client.lane, client.reserved), self.clients)
-        return {"left": sum(left)}
+        keys_left = sum(left)
+        self._is_tidy = keys_left == 0
+        return {"left": keys_left}
+
+    def clean_up(self, seconds: float) -> bool:
+        """After `end`, remove the keys that are still there. Returns whether that worked within `seconds`."""
+        for client in self.clients:
+            client.begin.set()
+            if client.is_alive():
+                client.join(JOIN_SECONDS)
+        deadline = Deadline("the removal of the keys", seconds, CLEAN_UP_POLL_SECONDS)
+        while not self._is_tidy:
+            if self.tidy()["left"] and not deadline.pause():
+                return False
+        return True
 
     def end(self) -> None:
         self._ended.set()
@@ -176,26 +201,32 @@ def serve(commands: Mapping[str, Callable[[dict[str, Any]], dict[str, Any]]]) ->
 def main() -> None:
     """Serve commands until standard input ends."""
     settings = ClientSettings.from_data(json.loads(sys.stdin.readline()))
-    connect_as_application()
+    if settings.external:
+        encrypt_for(settings.external.address)
+    else:
+        connect_as_application()
     if settings.record:
         track_requests()
     sys.setswitchinterval(SWITCH_SECONDS)
     gc.freeze()
     agent = ClientAgent(settings, write_all)
     answer({"ready": True, "python": sys.version.split()[0]})
-    serve(
-        {
-            "start": lambda command: agent.start(command["origin"]),
-            "renew": lambda command: agent.renew(command["seconds"], command["settings"]),
-            "stop": lambda _command: agent.stop(),
-            "last_acknowledged": lambda _command: agent.last_acknowledged(),
-            "count": lambda _command: agent.count(),
-            "failures": lambda _command: agent.failures(),
-            "audit": lambda command: agent.audit(command["seconds"]),
-            "tidy": lambda _command: agent.tidy(),
-        }
-    )
-    agent.end()
+    commands: dict[str, Callable[[dict[str, Any]], dict[str, Any]]] = {
+        "start": lambda command: agent.start(command["origin"]),
+        "renew": lambda command: agent.renew(command["seconds"], command["settings"]),
+        "stop": lambda _command: agent.stop(),
+        "last_acknowledged": lambda _command: agent.last_acknowledged(),
+        "count": lambda _command: agent.count(),
+        "failures": lambda _command: agent.failures(),
+        "audit": lambda command: agent.audit(command["seconds"], may_have_evicted=command.get("may_have_evicted", False)),
+        "tidy": lambda _command: agent.tidy(),
+    }
+    try:
+        serve(commands)
+    finally:  # an answer to a drill that was killed raises BrokenPipeError
+        agent.end()
+        if settings.external and not agent.clean_up(settings.external.clean_up_seconds):
+            sys.exit(1)
 
 
 if __name__ == "__main__":

@@ -1,6 +1,7 @@
 """One simulated application instance: a thread that writes, sometimes reads, and records how each request ended."""
 
 import contextlib
+import json
 import threading
 import time
 from collections import Counter, deque
@@ -9,6 +10,7 @@ from typing import Any
 import redis
 
 from topologies.drills.events import CHUNK, Client, Lane, Reserve, Shed, encode
+from topologies.drills.external.address import name_of
 from topologies.drills.load import connections
 from topologies.drills.load.process_settings import ClientSettings, LaneSettings
 from topologies.drills.load.requests import ALREADY_WRITTEN, LastRequest, classify, error_name, last_request
@@ -22,7 +24,7 @@ REPEAT_SECONDS = 0.05
 
 def names_of(settings: ClientSettings) -> dict[tuple[str, int], str]:
     """The names of nodes by address, as they stand in the history."""
-    return {(node.host, node.port): f'"{node.name}"' for node in settings.nodes}
+    return {(node.host, node.port): json.dumps(node.name) for node in settings.nodes}
 
 
 def content_of(run: str, lane: int, value: int, payload_bytes: int) -> str:
@@ -86,6 +88,12 @@ class ClientThread(threading.Thread):
         self.reserved += RESERVE
         self.lines.append(encode(Reserve(self.lane.lane, self.reserved)))
 
+    @property
+    def is_exhausted(self) -> bool:
+        """Whether it has sent all the writes that it may send."""
+        external = self._settings.external
+        return external is not None and self.value >= external.most_writes
+
     def run(self) -> None:
         self._request = last_request()
         self._connect_first()
@@ -97,7 +105,7 @@ class ClientThread(threading.Thread):
         patience = int(max(self._settings.request_timeout, self._settings.patience_seconds) * 1e9)
         read_every = self._settings.read_every
         clock = time.monotonic_ns
-        while not self.stop.is_set():
+        while not self.stop.is_set() and not self.is_exhausted:
             now = clock()
             if now < planned:
                 time.sleep(min((planned - now) / 1e9, LONGEST_SLEEP))
@@ -232,12 +240,19 @@ class ClientThread(threading.Thread):
             return
         lane, origin = self.lane, self._origin
         address = self._request.address
-        node = "null" if address is None else self._node_names.get(address, "null")
+        node = "null" if address is None else self._node_names.get(address) or self._name_node(address)
         tail = '"]' if error_name is None else f'","{error_name}"]'
         self.lines.append(
             f'["{letter}",{lane.client},{self._operation},{lane.lane},{value},{node},{start - origin},{end - start},'
             f'{start - planned},"{outcome}{tail}'
         )
+
+    def _name_node(self, address: tuple[str, int]) -> str:
+        """The servers of an external Redis go by their addresses, because new ones may appear during the drill."""
+        if self._settings.external is None or self._settings.discovery == "address":
+            return "null"
+        self._node_names[address] = json.dumps(name_of(address))
+        return self._node_names[address]
 
 
 def newest_value(entries: Any) -> int:

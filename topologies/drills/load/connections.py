@@ -1,17 +1,21 @@
 """redis-py clients as an application creates them: explicit time-outs, retries as declared, one client per thread."""
 
+import socket
+import ssl
 from functools import partial
 from typing import Any
 
 import redis
 from redis.cluster import ClusterNode
+from redis.connection import SSLConnection
 from redis.exceptions import RedisClusterException
 from redis.sentinel import MasterNotFoundError, Sentinel
 from redis.utils import str_if_bytes
 
+from topologies.drills.external.address import Address
 from topologies.drills.load.process_settings import ClientSettings, DataNode
 from topologies.servers.cluster_client import MappedCluster, as_connection_error
-from topologies.servers.connect import client_options, open_client
+from topologies.servers.connect import ANY_NAME, client_options, foreign_encryption, open_client
 from topologies.servers.timeouts import Timeouts
 
 Client = Any
@@ -22,7 +26,30 @@ _ClusterNode: Any = ClusterNode
 
 def _options(settings: ClientSettings) -> dict[str, Any]:
     timeouts = Timeouts(settings.connect_timeout, settings.request_timeout)
-    return client_options(settings.username, settings.password, timeouts, settings.retries, settings.ca)
+    options = client_options(settings.username, settings.password, timeouts, settings.retries, settings.ca)
+    if settings.external:
+        options["protocol"] = 2  # many proxies and older servers do not know HELLO
+    return options
+
+
+def _sentinel_options(settings: ClientSettings) -> dict[str, Any]:
+    options = {**_options(settings), "decode_responses": True}
+    if settings.external:
+        options["username"] = settings.external.sentinel_user
+        options["password"] = settings.external.address.sentinel_password
+    return options
+
+
+def encrypt_for(address: Address) -> None:
+    """Make all later TLS connections of this process suit an external Redis, also those of cluster and Sentinel clients."""
+
+    def wrap(connection: Any, sock: socket.socket) -> ssl.SSLSocket:
+        tls = address.tls_for(connection.host)
+        name = connection.host if tls.name == ANY_NAME else tls.name
+        return foreign_encryption(address.ca, tls).wrap_socket(sock, server_hostname=name)
+
+    kind: Any = SSLConnection
+    kind._wrap_socket_with_ssl = wrap
 
 
 def open_node(settings: ClientSettings, node: DataNode) -> Client:
@@ -55,21 +82,45 @@ def connect(settings: ClientSettings, **options: Any) -> Client:
             return MappedCluster(
                 startup_nodes=[_ClusterNode(node.host, node.port) for node in settings.nodes],
                 require_full_coverage=False,
+                dynamic_startup_nodes=settings.external is None,  # else the addresses of nodes would replace the name
                 address_remap=(lambda address: reachable_address(settings, *address)) if settings.remap else None,
                 **options,
             )
         except RedisClusterException as error:
             raise as_connection_error(error) or error from None
     if settings.discovery == "sentinel":
-        sentinel_options = {**_options(settings), "decode_responses": True}
         sentinel: Any = _MappedSentinel(  # type: ignore[no-untyped-call]
-            list(settings.sentinels), sentinel_kwargs=sentinel_options, **_options(settings)
+            list(settings.sentinels), sentinel_kwargs=_sentinel_options(settings), **_options(settings)
         )
         sentinel.settings = settings
         return sentinel.master_for(settings.service, **options)
     if settings.discovery == "endpoint":
         return open_client(settings.endpoint, redis_connect_func=partial(_log_in_and_note_node, settings), **options)
+    if settings.discovery == "address":
+        return AddressClient(settings, options)
     return DirectClient(settings)
+
+
+class AddressClient:
+    """A client of one address. After any error it connects again, which resolves the name again.
+
+    Managed services fail over by DNS, and their former primary answers READONLY on a connection that stays open.
+    """
+
+    def __init__(self, settings: ClientSettings, options: dict[str, Any]) -> None:
+        host, port = settings.endpoint
+        database = settings.external.database if settings.external else 0
+        self._client: Client = redis.Redis(host=host, port=port, db=database, **options)
+
+    def execute_command(self, *args: Any, **_options: Any) -> Any:
+        try:
+            return self._client.execute_command(*args)
+        except redis.RedisError:
+            self._client.connection_pool.disconnect()
+            raise
+
+    def close(self) -> None:
+        self._client.close()
 
 
 def _log_in_and_note_node(settings: ClientSettings, connection: Any) -> None:

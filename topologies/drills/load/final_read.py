@@ -23,9 +23,14 @@ def _patient(settings: ClientSettings) -> ClientSettings:
 
 
 def read_lane(
-    settings: ClientSettings, lane: LaneSettings, last_value: int, origin: int, seconds: float,
+    settings: ClientSettings,
+    lane: LaneSettings,
+    last_value: int,
+    origin: int,
+    *,
+    seconds: float,
     record: Callable[[FinalRead], None],
-) -> None:  # fmt: skip
+) -> None:
     """Read the values 1 to `last_value` of a lane. Chunks that cannot be read within `seconds` are recorded as errors."""
     deadline = Deadline(f"the final read of lane {lane.lane}", seconds, PAUSE_SECONDS)
     client: connections.Client | None = None
@@ -68,6 +73,17 @@ def compare_chunk(
             present.append([number, number])
     ranges = tuple((low, high) for low, high in present)
     return FinalRead(at, lane, max(first, 1), last, ranges, tuple(wrong), node, None)
+
+
+def without_evictable(final_read: FinalRead) -> FinalRead:
+    """Take those values out of a read whose absence an eviction could explain, so that they count as unread.
+
+    An eviction removes a whole stream, and the next write creates it again. So it explains only a gap at the beginning.
+    """
+    if final_read.error is not None:
+        return final_read
+    first_present = final_read.present[0][0] if final_read.present else final_read.last + 1
+    return final_read._replace(first=first_present)
 
 
 def _parse(entry: Any) -> tuple[int, str, list[str]]:

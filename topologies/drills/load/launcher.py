@@ -98,6 +98,10 @@ class ClientProcess:
         return self.wait_answer(within)
 
     @property
+    def exit_code(self) -> int | None:
+        return self._process.poll()
+
+    @property
     def _last_message(self) -> str:
         killed = "killed, as happens when memory is short" if self._process.poll() in KILLED else ""
         return self.failure or "; ".join(self._messages) or killed or "without a message"

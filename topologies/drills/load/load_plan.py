@@ -102,7 +102,13 @@ def with_declared_writes(load: Load, inventory: Inventory) -> Load:
 
 
 def plan_lanes(
-    run: str, clients: int, slots: Mapping[int, SlotRanges], first: int = 0, shards: Sequence[int] | None = None
+    run: str,
+    clients: int,
+    slots: Mapping[int, SlotRanges],
+    first: int = 0,
+    shards: Sequence[int] | None = None,
+    *,
+    prefix: str = KEY_PREFIX,
 ) -> tuple[LaneSettings, ...]:
     """`clients` lanes, dealt to the shards in turn and spread evenly over the slots of each shard; without slots all in shard 1.
 
@@ -111,14 +117,14 @@ def plan_lanes(
     order = list(shards if shards is not None else (sorted(slots) or [1]))
     numbers = range(first, first + clients)
     if not slots:
-        return tuple(LaneSettings(lane, lane, f"{KEY_PREFIX}:{run}:{lane}", None, order[0]) for lane in numbers)
+        return tuple(LaneSettings(lane, lane, f"{prefix}:{run}:{lane}", None, order[0]) for lane in numbers)
     per_shard = {shard: clients // len(order) + (position < clients % len(order)) for position, shard in enumerate(order)}
     tags = {shard: iter(_spread_tags(slots[shard], per_shard[shard], run)) for shard in order}
     lanes = []
     for position, lane in enumerate(numbers):
         shard = order[position % len(order)]
         tag, slot = next(tags[shard])
-        lanes.append(LaneSettings(lane, lane, f"{KEY_PREFIX}:{{{tag}}}:{run}:{lane}", slot, shard))
+        lanes.append(LaneSettings(lane, lane, f"{prefix}:{{{tag}}}:{run}:{lane}", slot, shard))
     return tuple(lanes)
 
 

@@ -4,9 +4,14 @@ from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field
 from typing import Any, Literal
 
+from topologies.drills.external.address import Address
+
 Mode = Literal["plain", "wait", "waitaof"]
-Discovery = Literal["cluster", "sentinel", "direct", "endpoint"]
-"""How clients find the primary: from the slots of a cluster, from sentinels, by asking the nodes, or not at all (`endpoint`)."""
+Discovery = Literal["cluster", "sentinel", "direct", "endpoint", "address"]
+"""How clients find the primary: from the slots of a cluster, from sentinels, by asking the nodes, or not at all.
+
+`endpoint` is a stack's own proxy. An `address` is any server or proxy, whose name may lead elsewhere after a failover.
+"""
 
 
 @dataclass(frozen=True)
@@ -27,6 +32,24 @@ class LaneSettings:
     key: str
     slot: int | None = None
     shard: int | None = None
+
+
+@dataclass(frozen=True, kw_only=True)
+class ExternalSettings:
+    """What only the clients of an external Redis need.
+
+    A client stops after `most_writes`. Nobody else could remove its keys, so it tries that for `clean_up_seconds` before it ends.
+    """
+
+    address: Address
+    sentinel_user: str
+    database: int
+    most_writes: int
+    clean_up_seconds: float
+
+    @classmethod
+    def from_data(cls, data: Mapping[str, Any]) -> "ExternalSettings":
+        return cls(**{**data, "address": Address(**data["address"])})
 
 
 @dataclass(frozen=True)
@@ -66,6 +89,7 @@ class ClientSettings:
     record: bool = True
     reconnect_every: int = 0
     patience_seconds: float = 0.0
+    external: ExternalSettings | None = None
 
     def to_data(self) -> dict[str, Any]:
         return asdict(self)
@@ -80,5 +104,6 @@ class ClientSettings:
                 "sentinels": tuple((host, port) for host, port in data["sentinels"]),
                 "endpoint": tuple(data["endpoint"]),
                 "remap": {announced: (host, port) for announced, (host, port) in data["remap"].items()},
+                "external": ExternalSettings.from_data(data["external"]) if data.get("external") else None,
             }
         )

@@ -76,21 +76,22 @@ class LoadProcesses:
     clock: HistoryClock
     clients: Mapping[str, ClientProcess]
     workloads: Sequence[ClientProcess]
-    watcher: ClientProcess
+    watcher: ClientProcess | None
     shard_of_lane: Mapping[int, int | None]
     main_lanes: frozenset[int]
     in_network: bool = True
 
     def begin(self) -> None:
         """Start watching and writing."""
-        self.watcher.ask("start", origin=self.clock.origin)
+        if self.watcher:
+            self.watcher.ask("start", origin=self.clock.origin)
         for process in (*self.workloads, *self.clients.values()):
             process.ask("start", within=START_SECONDS, origin=self.clock.origin)
 
     def check(self) -> None:
         """Raise LoadFailed if a process died or its history cannot be kept."""
         for process in (*self.clients.values(), *self.workloads, self.watcher):
-            if process.failure is not None:
+            if process is not None and process.failure is not None:
                 raise LoadFailed(process.failure)
 
     def wait_writable(self, shards: Sequence[int], since: int, seconds: float) -> bool:
@@ -107,7 +108,8 @@ class LoadProcesses:
 
     def renew_logins(self, access: Access, seconds: float) -> None:
         """Give all processes new passwords and certificates; each client uses them from a random moment within `seconds`."""
-        self.watcher.ask("renew", settings=asdict(_watcher_settings(access, self.in_network)))
+        if self.watcher:
+            self.watcher.ask("renew", settings=asdict(_watcher_settings(access, self.in_network)))
         for process in (*self.workloads, *self.clients.values()):
             process.ask("renew", settings=new_connection_settings(access, self.in_network), seconds=seconds)
 
@@ -130,6 +132,8 @@ class LoadProcesses:
             stopped = process.ask("stop", within=STOP_SECONDS)
             if stopped["threads"]:
                 raise LoadFailed(f"{stopped['threads']} clients of {process.name} did not end")
+            if stopped["exhausted"]:
+                raise LoadFailed("the clients reached their limit of writes before the drill ended; use a lower rate")
             operations += stopped["operations"]
         return operations
 

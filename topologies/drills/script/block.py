@@ -31,10 +31,10 @@ FIRST_WRITES_SECONDS = 10.0
 class Scenario(ABC):
     """The part of a scripted drill that depends on its target."""
 
-    def __init__(self, target: Target, load: Load) -> None:
+    def __init__(self, target: Target, load: Load, remarks: Remarks) -> None:
         self.target = target
         self.load = load
-        self.remarks = Remarks()
+        self.remarks = remarks
 
     @abstractmethod
     def begin(self, steps: Steps) -> None:

@@ -10,6 +10,7 @@ from topologies.drills.judge.objectives import policy_of
 from topologies.drills.kept_files import remove_own_kept_files, undecided_folders
 from topologies.drills.load.load_plan import Load, adapt_load, with_declared_writes
 from topologies.drills.lock import drill_lock
+from topologies.drills.repetition import Remarks
 from topologies.drills.script.active_faults import HEALTHY_SECONDS, ActiveFaults
 from topologies.drills.script.block import KIND, Scenario, run_script
 from topologies.drills.script.request import ScriptRequest
@@ -35,7 +36,7 @@ class StackScenario(Scenario):
         load = Load(clients=request.clients, rate=request.rate, read_every=0)
         load = adapt_load(with_declared_writes(load, inventory), inventory)
         target = StackTarget(access, drill=request.name, clients=Clients(load=load), report_progress=request.report_progress)
-        super().__init__(target, load)
+        super().__init__(target, load, Remarks())
         self._faults = faults
         self._report_progress = request.report_progress
         self._first_shards = inventory.shards

@@ -431,7 +431,7 @@ def test_a_client_process_streams_its_history_and_its_clock_can_be_read(local: t
     told = process.ask("stop")
     process.close()
     found = operations(list(parse(kept.data.splitlines(keepends=True))))
-    assert told == {"operations": len(found), "threads": 0}, "nothing that was counted is missing"
+    assert told == {"operations": len(found), "threads": 0, "exhausted": False}, "nothing that was counted is missing"
     assert {(op.outcome, op.error, op.node) for op in found} == {("fail", "refused", None)}
 
 

@@ -1,0 +1,60 @@
+"""Where an external Redis is, and how to log in. It needs nothing but redis-py, because the client process uses it too."""
+
+from dataclasses import dataclass, field
+from ipaddress import ip_address
+
+from topologies.servers.connect import ANY_NAME, ForeignTls
+
+Server = tuple[str, int]
+
+
+@dataclass(frozen=True, kw_only=True)
+class Address:
+    """What the user has named. `path` is the name of a sentinel's primary, or the number of a database.
+
+    For TLS, `ca` holds the trusted certificates, and `certificate` the client certificate with its key.
+    """
+
+    host: str
+    port: int
+    path: str = ""
+    user: str = ""
+    password: str = field(default="", repr=False)
+    sentinel_password: str = field(default="", repr=False)
+    ca: str = field(default="", repr=False)
+    certificate: str = field(default="", repr=False)
+    is_private_ca: bool = False
+
+    def __str__(self) -> str:
+        return name_of((self.host, self.port))
+
+    def tls_for(self, host: str) -> ForeignTls:
+        """Servers report each other by IP address, but their certificates often have only DNS names.
+
+        The host that the user has named must match its certificate. For the others, any certificate of a private CA will do.
+        """
+        if host == self.host:
+            return ForeignTls(self.certificate, host)
+        if self.is_private_ca:
+            return ForeignTls(self.certificate, ANY_NAME)
+        if _is_ip_address(host) and not _is_ip_address(self.host):
+            return ForeignTls(self.certificate, self.host)
+        return ForeignTls(self.certificate, host)
+
+    def redacted(self, text: str) -> str:
+        for password in filter(None, (self.password, self.sentinel_password)):
+            text = text.replace(password, "***")
+        return text
+
+
+def name_of(server: Server) -> str:
+    host, port = server
+    return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+
+
+def _is_ip_address(host: str) -> bool:
+    try:
+        ip_address(host)
+    except ValueError:
+        return False
+    return True

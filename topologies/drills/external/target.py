@@ -1,0 +1,165 @@
+"""An external Redis as the target of a drill."""
+
+import secrets
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import replace
+
+import redis
+
+from topologies.drills.external.address import Address, Server, name_of
+from topologies.drills.external.layout import FIRST_TIMEOUTS, Layout, connect, explain
+from topologies.drills.external.survey import Survey, eviction_risk, survey, unsettled
+from topologies.drills.load.launcher import start_process, synchronise
+from topologies.drills.load.load_plan import Load, plan_lanes
+from topologies.drills.load.process_settings import ClientSettings, DataNode, ExternalSettings
+from topologies.drills.load.processes import MAIN, LoadProcesses
+from topologies.drills.repetition import Remarks
+from topologies.drills.target import Description, LoadStart, Target
+from topologies.errors import CheckFailed
+from topologies.util.interruption import uninterrupted
+from topologies.util.waiting import Deadline
+
+MOST_WRITES = 1_000_000
+CLEAN_UP_SECONDS = 30.0
+POLL_SECONDS = 0.5
+TOPOLOGIES = {"address": "one server or proxy", "sentinel": "sentinel", "cluster": "cluster"}
+
+
+class ExternalTarget(Target):
+    def __init__(
+        self, address: Address, layout: Layout, *, load: Load, prefix: str, timeout_seconds: float, remarks: Remarks
+    ) -> None:
+        self.address = address
+        self.layout = layout
+        self.recovery_seconds = timeout_seconds
+        self.first_survey = survey(address, layout, layout.servers)
+        self._load = load
+        self._prefix = prefix
+        self._remarks = remarks
+        self._known = set(self.first_survey.views)
+        """The servers that this machine has reached."""
+        self._eviction_risk = eviction_risk(self.first_survey, self.first_survey)
+        self._has_left_keys = False
+
+    @property
+    def description(self) -> Description:
+        engines = {view.engine for view in self.first_survey.views.values() if view.engine}
+        return Description(str(self.address), TOPOLOGIES[self.layout.kind], ", ".join(sorted(engines)) or "not shown")
+
+    @property
+    def shards(self) -> tuple[int, ...]:
+        return tuple(self.layout.primaries)
+
+    def look(self) -> Survey:
+        found = survey(self.address, self.layout, self._known)
+        self._known.update(found.views)
+        self._eviction_risk = self._eviction_risk or eviction_risk(self.first_survey, found)
+        return found
+
+    def require_writable(self) -> None:
+        """Try the drill's commands on one key of each primary. Raises CheckFailed or Unreachable."""
+        lanes = plan_lanes(f"trial-{secrets.token_hex(4)}", len(self.shards), self.layout.slots, prefix=self._prefix)
+        for lane, server in zip(lanes, self.layout.primaries.values(), strict=True):
+            try:
+                self._try_commands(server, lane.key)
+            except redis.ReadOnlyError:
+                raise CheckFailed(f"{name_of(server)} is a replica; name the primary, or a sentinel") from None
+            except redis.ResponseError as error:
+                raise CheckFailed(
+                    f"{name_of(server)} refuses the drill's writes: {str(error).rstrip('.')}. The login needs XADD, XRANGE and "
+                    f"UNLINK on keys that begin with {self._prefix}:, and --prefix chooses other keys"
+                ) from None
+            except (redis.RedisError, OSError) as error:
+                raise explain(self.address, server, error) from None
+
+    def _try_commands(self, server: Server, key: str) -> None:
+        with connect(self.address, server, FIRST_TIMEOUTS, database=self.layout.database) as client:
+            client.unlink(key)  # first, so that nothing is written that cannot be removed
+            client.xrange(key)
+            try:
+                client.xadd(key, {"v": "trial"}, id="1-0")
+            finally:
+                client.unlink(key)
+
+    @contextmanager
+    def start_load(self, start: LoadStart) -> Iterator[LoadProcesses]:
+        settings = self._client_settings(start.run_id)
+        process = start_process(settings.to_data(), start.history.append, None)
+        try:
+            yield LoadProcesses(
+                clock=synchronise(process),
+                clients={MAIN: process},
+                workloads=(),
+                watcher=None,
+                shard_of_lane={lane.lane: lane.shard for lane in settings.lanes},
+                main_lanes=frozenset(lane.lane for lane in settings.lanes),
+            )
+        finally:
+            with uninterrupted():  # the process removes its keys before it ends
+                process.close(2 * CLEAN_UP_SECONDS)
+                self._has_left_keys = process.exit_code != 0
+
+    def _client_settings(self, run_id: str) -> ClientSettings:
+        address = self.address
+        layout = self.layout
+        load = self._load
+        entry = (address.host, address.port)
+        seeds = dict.fromkeys((entry, *sorted(self._known))) if layout.kind == "cluster" else {}
+        return ClientSettings(
+            run=run_id,
+            discovery=layout.kind,
+            nodes=tuple(DataNode(name_of(server), *server) for server in seeds),
+            username=address.user,
+            password=address.password,
+            lanes=plan_lanes(run_id, load.clients, layout.slots, prefix=self._prefix),
+            sentinels=layout.sentinels,
+            service=layout.service,
+            endpoint=entry,
+            rate=load.rate / load.clients,
+            closed_loop=load.closed_loop,
+            read_every=load.read_every,
+            connect_timeout=load.connect_timeout,
+            request_timeout=load.request_timeout,
+            ca=address.ca,
+            external=ExternalSettings(
+                address=replace(address, sentinel_password=layout.sentinel_login.password),
+                sentinel_user=layout.sentinel_login.user,
+                database=layout.database,
+                most_writes=MOST_WRITES // load.clients,
+                clean_up_seconds=CLEAN_UP_SECONDS,
+            ),
+        )
+
+    def wait_until_healthy(self, settle_seconds: float) -> None:
+        """A replaced primary may acknowledge writes for a long time yet, and loses them all. So the load runs until that ends.
+
+        Nobody has declared a shape for these servers, so a shape that does not return is only noted.
+        """
+        deadline = Deadline("the servers to settle", self.recovery_seconds, POLL_SECONDS)
+        settled = Deadline("a quiet moment", settle_seconds)
+        while True:
+            problem = unsettled(self.first_survey, self.look())
+            if problem is not None:
+                settled.restart()
+            elif not settled.left:
+                return
+            if not deadline.pause(problem or ""):
+                break
+        if problem is not None:
+            self._remarks.notes.append(f"The load ended {self.recovery_seconds:g} s after the heal, although {problem}.")
+
+    def may_have_evicted(self) -> bool:
+        self.look()
+        if self._eviction_risk is not None:
+            self._remarks.notes.append(
+                f"Missing writes that an eviction could explain count as unread, not as lost, because {self._eviction_risk}."
+            )
+        return self._eviction_risk is not None
+
+    def remove_leftovers(self) -> list[str]:
+        if not self._has_left_keys:
+            return []
+        return [
+            f"Keys of the drill may be left on {self.address}. Their names begin with {self._prefix}:, and you can delete them."
+        ]
