@@ -46,7 +46,6 @@ COMMAND = Path(sys.executable).with_name("redis-topologies")
 RESTIC = f"restic --repo {LOCAL} --password-file {HOME}/password --cache-dir {HOME}/cache --quiet"
 STORED = "reading the backup from the repository"
 """What `backup create` says when its snapshots are stored."""
-FETCHED = "loading it into a scratch server"
 
 
 @dataclass(frozen=True)
@@ -170,11 +169,10 @@ def compare_backup(rounds: int, scale: float) -> list[Comparison]:
     return [
         Comparison("`backup create`, verified, next to a restore until loaded", "s", seconds(usages["backup"]), loaded, 2.5),
         Comparison("part: storing, next to restic with a file", "s", figures["stored"], figures["restic backup"]),
-        Comparison("part: fetching, next to restic", "s", figures["fetched"], figures["restic restore"]),
-        Comparison("part: loading and digest, next to DEBUG DIGEST", "s", figures["digested"], figures["plain digest"]),
+        Comparison("part: the rest, next to fetching, loading and DEBUG DIGEST", "s", figures["checked"], figures["plain check"]),
         Comparison("floor: restic stores and fetches, a server loads; no digest", "s", figures["backup floor"], loaded),
         Comparison("the same with the server's own DEBUG DIGEST", "s", figures["backup by hand"], loaded),
-        Comparison("`backup create` until stored, next to BGSAVE and a copy", "MB/s", stored, copied, 0.9, more_is_better=True),
+        Comparison("`backup create` until stored, next to BGSAVE and a copy", "MB/s", stored, copied, 0.6, more_is_better=True),
         Comparison("floor: restic stores a file", "MB/s", rate("restic backup"), copied),
         *resources("`backup create`, next to BGSAVE alone", usages["backup"], usages["save"]),
         Comparison("p99 of clients during `backup create`, next to the time without", "ms", figures["backup p99"], quiet, 1.5),
@@ -244,9 +242,7 @@ def _back_up_and_restore(stack: Measured, figures: dict[str, list[float]], usage
     (shard,) = backup.result["shards"]
     figures["megabytes"].append(shard["bytes"] / 1e6)
     figures["stored"].append(backup.until_seconds)
-    until_fetched = next(at for line, at in backup.lines.items() if FETCHED in line)
-    figures["fetched"].append(until_fetched - backup.until_seconds)
-    figures["digested"].append(usages["backup"][-1].seconds - until_fetched)
+    figures["checked"].append(usages["backup"][-1].seconds - backup.until_seconds)
     _settle(access)
     fetch = f"{RESTIC} restore --no-lock {shard['snapshot']} --target /out"
     with measured(usages["restic restore"]):
@@ -262,8 +258,7 @@ def _back_up_and_restore(stack: Measured, figures: dict[str, list[float]], usage
     figures["loaded within"].append(steps["loaded"])
     figures["restic and loading"].append(fetched + loaded)
     figures["restore floor"].append(listed + fetched + _restart_seconds(stack) + loaded)
-    figures["restic restore"].append(fetched_on_one_cpu)
-    figures["plain digest"].append(loaded + figures["native digest"][-1])
+    figures["plain check"].append(fetched_on_one_cpu + loaded + figures["native digest"][-1])
     figures["backup floor"].append(figures["restic backup"][-1] + fetched_on_one_cpu + loaded)
     figures["backup by hand"].append(figures["backup floor"][-1] + figures["native digest"][-1])
 

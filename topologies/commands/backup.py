@@ -39,6 +39,7 @@ from topologies.backup.repository.manifest import Manifest
 from topologies.backup.restore.digest_check import not_compared, verify_digest
 from topologies.backup.restore.rehearsal import METHODS, opened_with_key, rehearse
 from topologies.backup.stack_backups import StackBackups
+from topologies.backup.verified_backup import create_verified
 from topologies.commands._command import JsonOption, NameOption, make_console, new_app, print_json, stack_of
 from topologies.commands._fitting_table import FittingTable
 from topologies.data.digest import Comparison, compare_copies, of_data
@@ -84,9 +85,10 @@ def create_command(
     backups = backups_of(stack_of(context, stack))
     console = make_console(stderr=True)
     with progress_bars(console) as watch:
-        made = run_job(backups, protocol.Create(), console.print, watch=watch)
-    if digest:
-        made = made.model_copy(update={"digest": proven(backups, made, console.print)})
+        if digest and backups.access:
+            made = create_verified(backups, backups.access, console.print, watch)
+        else:
+            made = run_job(backups, protocol.Create(), console.print, watch=watch)
     if as_json:
         print_json(made.model_dump(mode="json"))
         return

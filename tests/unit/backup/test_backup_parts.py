@@ -516,7 +516,7 @@ def test_a_source_that_stops_in_the_middle_costs_one_more_attempt_once_all_shard
     events: list[Any] = []
     unused: Any = None
 
-    def attempt(*_: object) -> Manifest:
+    def attempt(*_: object, **__: object) -> Manifest:
         events.append("attempt")
         found = outcomes.pop(0)
         if isinstance(found, Exception):
@@ -529,7 +529,7 @@ def test_a_source_that_stops_in_the_middle_costs_one_more_attempt_once_all_shard
     def run(*expected: Any) -> Manifest:
         outcomes[:] = expected
         events.clear()
-        return create.create_with_retry(unused, unused, unused, lambda: "id", events.append, unused, unused)
+        return create.create_with_retry(unused, unused, unused, lambda: "id", events.append, unused, unused, copies=unused)
 
     assert run(StreamBroken("node-2 closed the connection"), made) is made
     assert events == ["attempt", "node-2 closed the connection; the backup is repeated", "waited", "attempt"]

@@ -81,8 +81,9 @@ def test_a_repository_that_is_gone_is_not_replaced_by_a_new_one(tmp_path: Path, 
         container_job.do_create(cast(JobContext, job), Create())
 
     monkeypatch.setattr(container_job, "leave_processors_to_servers", lambda: None)
+    monkeypatch.setattr(container_job, "yield_to_servers", lambda _: None)
     monkeypatch.setattr(container_job, "ensure_password", lambda _: False)
-    monkeypatch.setattr(container_job, "create_with_retry", lambda *_: made)
+    monkeypatch.setattr(container_job, "create_with_retry", lambda *_, **__: made)
     create("/mnt/backups")
     with pytest.raises(Unreachable, match="is its disk mounted"):
         create("/mnt/backups")

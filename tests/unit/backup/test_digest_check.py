@@ -36,7 +36,7 @@ def contents(_place: StackBackups, _made: Manifest, shards: Sequence[ShardRecord
 def jobs(monkeypatch: pytest.MonkeyPatch) -> list[dict[str, Any]]:
     """What was noted in the catalogue; every shard has one key, whose hash is the shard's number."""
     noted: list[dict[str, Any]] = []
-    monkeypatch.setattr(digest_check, "run_job", lambda _backups, request: noted.append(vars(request)))
+    monkeypatch.setattr(digest_check, "run_job", lambda _backups, request, **_: noted.append(vars(request)))
     monkeypatch.setattr(digest_check, "extracted", contents)
     read_as(monkeypatch, lambda shard, boundaries: digest(1, shard, boundaries))
     return noted

@@ -72,14 +72,15 @@ class Machine(JobContext):
         shard = WHOLE.model_copy(update={"snapshot": f"s-{name}", "keys": keys})
         made = manifest((shard,), id=name, topology="standalone", shard_count=1)
 
-        def create(*arguments):
+        def create(*arguments, **_):
             judged = made.model_copy(update={"suspicion": arguments[-1](made)})
             self.disk.add(shard.snapshot, b"", set=name, kind="shard")
             store_manifest(self.repository, judged, self.owner)
             return judged
 
         self.monkeypatch.setattr(main, "create_with_retry", create)
-        return main._create(self, None).id
+        self.monkeypatch.setattr(main, "leave_processors_to_servers", lambda: None)
+        return main._create(self, None, None).id
 
     def kept(self):
         return [decision.id for decision in maintenance.prune(self, Prune(dry_run=True)) if decision.keep]

@@ -9,6 +9,7 @@ import pytest
 from tests.unit.backup.test_backup_parts import cluster, record
 from topologies.backup.job import shard_snapshots
 from topologies.backup.job.shard_snapshots import ShardSnapshots
+from topologies.backup.job.snapshot_copies import SnapshotCopies
 from topologies.backup.job.source_nodes import choose_sources
 from topologies.errors import CheckFailed
 from topologies.spec.fields.backup import BackupSettings
@@ -36,7 +37,7 @@ def take(monkeypatch: pytest.MonkeyPatch, elapsed: list[float], is_cut: bool) ->
     shop, seen = cluster()
     nothing: Any = None
     settings = BackupSettings(pause_milliseconds=PAUSE_SECONDS * 1000)
-    snapshots = ShardSnapshots(nothing, settings, nothing, "20260101", nothing, nothing)
+    snapshots = ShardSnapshots(nothing, settings, nothing, "20260101", nothing, nothing, SnapshotCopies())
     snapshots.take(nothing, choose_sources(seen, shop, "replica", 10))
     return snapshots.pause_seconds
 

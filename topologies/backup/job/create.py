@@ -10,6 +10,7 @@ from collections.abc import Callable, Sequence
 
 from topologies.backup.job.protocol import Watch
 from topologies.backup.job.shard_snapshots import ShardSnapshots
+from topologies.backup.job.snapshot_copies import SnapshotCopies
 from topologies.backup.job.snapshot_stream import StreamBroken
 from topologies.backup.job.source_nodes import NodeReport, ask_nodes, choose_sources, slots_served
 from topologies.backup.repository.catalogue import MANIFEST_FILE, tags_of
@@ -32,7 +33,15 @@ Judge = Callable[[Manifest], str]
 
 
 def create(
-    access: Access, settings: BackupSettings, repository: Repository, backup_id: str, report: Report, watch: Watch, judge: Judge
+    access: Access,
+    settings: BackupSettings,
+    repository: Repository,
+    backup_id: str,
+    report: Report,
+    watch: Watch,
+    judge: Judge,
+    *,
+    copies: SnapshotCopies,
 ) -> Manifest:
     """Back the stack up; returns the manifest of a complete backup.
 
@@ -44,7 +53,7 @@ def create(
         nodes = ask_nodes(fleet, inventory)
         slots = slots_served(nodes)
         sources = choose_sources(nodes, inventory, settings.source, settings.max_lag_seconds)
-        snapshots = ShardSnapshots(access, settings, repository, backup_id, report, watch)
+        snapshots = ShardSnapshots(access, settings, repository, backup_id, report, watch, copies)
         failure: BaseException | None = None
         try:
             snapshots.take(fleet, sources)
@@ -64,25 +73,33 @@ def create(
         with contextlib.suppress(ToolkitError):  # perhaps the repository is what failed
             store_manifest(repository, manifest, inventory.owner)
         raise failure
+    copies.finish(manifest)
     manifest = manifest.model_copy(update={"suspicion": judge(manifest) or None})
     store_manifest(repository, manifest, inventory.owner)
     return manifest
 
 
 def create_with_retry(
-    access: Access, settings: BackupSettings, repository: Repository, new_id: Callable[[], str], report: Report, watch: Watch,
+    access: Access,
+    settings: BackupSettings,
+    repository: Repository,
+    new_id: Callable[[], str],
+    report: Report,
+    watch: Watch,
     judge: Judge,
-) -> Manifest:  # fmt: skip
+    *,
+    copies: SnapshotCopies,
+) -> Manifest:
     """Run `create`, and retry once if a snapshot stream breaks.
 
     That happens when the source dies or is promoted. The interrupted backup stays in the catalogue as failed.
     """
     try:
-        return create(access, settings, repository, new_id(), report, watch, judge)
+        return create(access, settings, repository, new_id(), report, watch, judge, copies=copies)
     except StreamBroken as error:
         report(f"{error!s}; the backup is repeated")
     _await_sources(access, settings)
-    return create(access, settings, repository, new_id(), report, watch, judge)
+    return create(access, settings, repository, new_id(), report, watch, judge, copies=copies)
 
 
 def _await_sources(access: Access, settings: BackupSettings) -> None:

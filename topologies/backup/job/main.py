@@ -24,6 +24,7 @@ from topologies.backup.job.create import create_with_retry
 from topologies.backup.job.job_context import JobContext, ensure_password, require_new
 from topologies.backup.job.protocol import (
     BackupSummary,
+    Copied,
     Done,
     Failed,
     Heartbeat,
@@ -33,7 +34,8 @@ from topologies.backup.job.protocol import (
     Request,
     WantedFile,
 )
-from topologies.backup.job.resource_limits import fitting, is_left_to_servers, leave_processors_to_servers
+from topologies.backup.job.resource_limits import NICE, fitting, is_left_to_servers, leave_processors_to_servers, yield_to_servers
+from topologies.backup.job.snapshot_copies import SnapshotCopies, give_to_scratch_servers
 from topologies.backup.point_in_time.archive_repository import ArchiveRepository, owners
 from topologies.backup.point_in_time.archiver import archive_repository
 from topologies.backup.point_in_time.restore_plan import NodeArchive
@@ -47,13 +49,12 @@ from topologies.backup.repository.suspect_backups import explain_suspect, shrink
 from topologies.backup.restore.exchange_files import exchange
 from topologies.backup.restore.read_files import read_files
 from topologies.data.append_only_rewrite import rewrite_in_place
-from topologies.data.scratch_content import SNAPSHOT, USER_ID
+from topologies.data.scratch_content import SNAPSHOT
 from topologies.errors import Busy, CheckFailed, ExitCode, ToolkitError, Unreachable
 from topologies.stack.inventory import Access
 from topologies.util.byte_sizes import format_bytes
 from topologies.util.plural import plural
 
-EXTRACT_WIDTH = 4
 END_SECONDS = 5.0
 """Grace period after an interrupt. When this process exits, the container stops, and restic with it."""
 HEARTBEAT_SECONDS = 10.0
@@ -64,11 +65,23 @@ _OUTPUT = threading.Lock()
 
 
 def do_create(job: JobContext, _request: protocol.Create) -> Manifest:
+    return _create_with_lock(job, SnapshotCopies())
+
+
+def do_create_and_copy(job: JobContext, _request: protocol.CreateAndCopy) -> Manifest:
+    copies = SnapshotCopies(on_complete=lambda manifest: _send(Copied(manifest)))
+    made = _create_with_lock(job, copies)
+    if copies.are_complete:
+        maintenance.read_back(job, made)
+    return made
+
+
+def _create_with_lock(job: JobContext, copies: SnapshotCopies) -> Manifest:
     access = job.access()
-    leave_processors_to_servers()
+    yield_to_servers(NICE)
     with job.home.lock("create"):
         try:
-            return _create(job, access)
+            return _create(job, access, copies)
         except Busy:
             raise
         except ToolkitError as error:
@@ -76,7 +89,7 @@ def do_create(job: JobContext, _request: protocol.Create) -> Manifest:
             raise
 
 
-def _create(job: JobContext, access: Access) -> Manifest:
+def _create(job: JobContext, access: Access, copies: SnapshotCopies) -> Manifest:
     """Make a backup, and remove what interrupted runs left in the repository."""
     home = job.home
     before = home.next_id()
@@ -89,8 +102,9 @@ def _create(job: JobContext, access: Access) -> Manifest:
         # restic is slow to start, so the catalogue is read while the snapshots are taken.
         known = beside.submit(job.entries)
         judge = partial(_suspicion, job, beside.submit(lambda: _baseline(job, known.result())))
+        leave_processors_to_servers()  # not the thread beside: its restic would hold up the snapshots
         home.note(**{BEGUN: True})
-        made = create_with_retry(access, job.settings, job.repository, home.next_id, job.report, job.watch, judge)
+        made = create_with_retry(access, job.settings, job.repository, home.next_id, job.report, job.watch, judge, copies=copies)
         success = {"at": made.ended, "id": made.id, "suspicion": made.suspicion}
         home.note(last_success=success, last_failure=None, repository=job.settings.repository)
         if made.suspicion:
@@ -202,9 +216,9 @@ def do_extract(job: JobContext, request: protocol.Extract) -> int:
         )
     if request.restoring:
         job.home.note_restore(request.restoring)
-    with ThreadPoolExecutor(EXTRACT_WIDTH) as pool:
+    with ThreadPoolExecutor(maintenance.READ_WIDTH) as pool:
         list(pool.map(lambda file: _extract(job, file), wanted))
-    give_to_scratch_servers()
+    give_to_scratch_servers(FILES)
     return len(wanted)
 
 
@@ -228,13 +242,6 @@ def _extract(job: JobContext, wanted: WantedFile) -> None:
         )
 
 
-def give_to_scratch_servers() -> None:
-    """Make the scratch servers' user the owner of all files on the volume."""
-    for path in (FILES, *FILES.rglob("*")):
-        os.chown(path, USER_ID, USER_ID)
-        path.chmod(0o700 if path.is_dir() else 0o600)
-
-
 def do_secret(job: JobContext, request: protocol.StoreSecret) -> bool:
     home = job.home
     with home.lock("secret"):
@@ -246,10 +253,14 @@ def do_secret(job: JobContext, request: protocol.StoreSecret) -> bool:
 
 
 def do_record(job: JobContext, request: protocol.Record) -> None:
-    entry = job.find(request.backup)
+    newest = job.home.status().get("last_success") or {}
+    if request.backup == newest.get("id"):  # it cannot have been pruned, and reading the catalogue takes half a second
+        job.require_repository()
+    else:
+        job.find(request.backup)
     with contextlib.suppress(Busy), job.home.lock("record"):  # if busy, the running job has removed them
         remove_abandoned_locks(job)
-    maintenance.record(job, entry, request.kind, request.state, request.content)
+    maintenance.record(job, request.backup, request.kind, request.state, request.content)
 
 
 def do_last_rehearsal(job: JobContext, _request: protocol.LastRehearsal) -> float | None:
@@ -276,11 +287,12 @@ def do_extract_moment(job: JobContext, request: protocol.ExtractMoment) -> None:
         rewrite_in_place([FILES / name for name in request.wanted])
     except OSError as error:
         raise Unreachable(f"the append-only files cannot be written for a scratch server: {error.strerror}") from None
-    give_to_scratch_servers()
+    give_to_scratch_servers(FILES)
 
 
 HANDLERS: dict[type[Request[Any]], Callable[[JobContext, Any], object]] = {
     protocol.Create: do_create,
+    protocol.CreateAndCopy: do_create_and_copy,
     protocol.ListBackups: do_list,
     protocol.Show: do_show,
     protocol.Choose: do_choose,

@@ -1,7 +1,8 @@
 """The messages between a command and a backup job in its container. Each is one line of JSON, except a `Chunk`.
 
 The command sends the job's code, a `JobSetup` and a `Request`. The job answers with `Message`s, and ends with `Done` or `Failed`.
-After `Choose`, it waits for a second request. Both sides run the same release, so the format may change freely.
+After `Choose` and `CreateAndCopy`, it waits for a second request.
+Both sides run the same release, so the format may change freely.
 """
 
 import json
@@ -123,6 +124,18 @@ class KeyOrigin:
 @dataclass(frozen=True)
 class Create(Request[Manifest]):
     is_background = locks_repository = reads_nodes = True
+    operation = "backup"
+
+
+@dataclass(frozen=True)
+class CreateAndCopy(Request[Manifest]):
+    """Make a backup, and copy its snapshots to the volume of the scratch servers if there is room.
+
+    With the copies, the job sends `Copied`, reads the snapshots back from the repository, and then waits for a `Record`.
+    """
+
+    is_background = locks_repository = reads_nodes = True
+    is_last = False
     operation = "backup"
 
 
@@ -321,6 +334,13 @@ class Chunk(Message):
         """The chunk that begins with `line`. Its data is incomplete if the stream has ended."""
         node, size = line.removeprefix(CHUNK).split()
         return cls(node.decode(), stream.read(int(size)))
+
+
+@dataclass(frozen=True)
+class Copied(Message):
+    """Scratch servers may load the snapshots. The manifest is not stored yet, so the backup can still fail."""
+
+    manifest: Manifest
 
 
 @dataclass(frozen=True)

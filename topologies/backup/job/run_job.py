@@ -30,7 +30,7 @@ from topologies.backup.job.protocol import (
     CHUNK,
     GO_ON,
     Chunk,
-    Create,
+    Copied,
     Done,
     Failed,
     Line,
@@ -44,6 +44,7 @@ from topologies.backup.job.protocol import (
     encode,
 )
 from topologies.backup.job.resource_limits import MEMORY_MIB
+from topologies.backup.repository.manifest import Manifest
 from topologies.backup.stack_backups import StackBackups
 from topologies.docker.containers import owned_objects
 from topologies.docker.containers.container import (
@@ -94,11 +95,13 @@ class JobContainer:
     def __init__(self) -> None:
         self._process: subprocess.Popen[bytes] | None = None
         self._started_for: object = None
+        self._while_running = contextlib.ExitStack()
 
     def ask(self, backups: StackBackups, request: Request[Any], handle: Callable[[Message], None]) -> Done:
-        """Send a request to the waiting job if that has the right mounts, network and setup; else start another."""
-        needs = (backups.setup(), job_description(backups, request, 0))
-        if needs != self._started_for:
+        """Send a request to the waiting job if that has the right mounts and setup; else start another."""
+        needs = (backups.setup(), job_description(backups, request, 0).mounts)
+        is_waiting = self._process is not None and self._process.poll() is None
+        if not is_waiting or needs != self._started_for or request.reads_nodes:  # it may lack the stack's network
             self.close()
         self._started_for = needs
         with contextlib.ExitStack() as ending:
@@ -109,6 +112,7 @@ class JobContainer:
             return answer
 
     def close(self) -> None:
+        self._while_running.close()
         process, self._process = self._process, None
         if process:
             _end(process)
@@ -116,7 +120,7 @@ class JobContainer:
     def _run(self, backups: StackBackups, request: Request[Any], handle: Callable[[Message], None]) -> Done:
         with contextlib.closing(docker_client(LOCAL_HOST)) as client:
             provide_image(client, CLIENT_IMAGE)
-        if isinstance(request, Create) and backups.settings.is_folder:  # what is in the wrong place can still be restored
+        if request.reads_nodes and backups.settings.is_folder:  # what is in the wrong place can still be restored
             require_shared_folder(backups.settings.repository, "backup.repository", CLIENT_IMAGE)
         refusal = ""
         for number in range(len(JOB_OCTETS)):
@@ -124,9 +128,10 @@ class JobContainer:
             process = self._process = start_process(run_command(container))
             code = base64.b64encode(pack(JOB))  # packed while Docker starts the container
             lines = b"\n".join((code, backups.setup().model_dump_json().encode(), encode(request)))
+            if container.cpu_shares:
+                self._while_running.enter_context(raised_when_starving(str(container.name)))
             try:
-                with raised_when_starving(str(container.name)) if container.cpu_shares else contextlib.nullcontext():
-                    return _converse(process, lines, handle)
+                return _converse(process, lines, handle)
             except _NotStarted as error:
                 self.close()
                 refusal = str(error)
@@ -141,6 +146,7 @@ def run_job(
     report: Report = lambda _: None,
     *,
     watch: Watch | None = None,
+    on_copied: Callable[[Manifest], None] = lambda _: None,
     on_prepared: Callable[[], None] = lambda: None,
     on_swapped: Callable[[], None] = lambda: None,
     on_chunk: Callable[[Chunk], None] = lambda _: None,
@@ -160,6 +166,8 @@ def run_job(
                 watch(message)
             case Transfer(name, done, total):
                 report(f"{name}: {format_bytes(done)} of about {format_bytes(total)}")
+            case Copied(manifest):
+                on_copied(manifest)
             case Prepared():
                 on_prepared()
             case Swapped():

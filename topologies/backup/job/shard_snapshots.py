@@ -15,6 +15,7 @@ from itertools import chain
 
 from topologies.backup.job.protocol import Transfer, Watch
 from topologies.backup.job.resource_limits import RateLimit
+from topologies.backup.job.snapshot_copies import SnapshotCopies
 from topologies.backup.job.snapshot_stream import SnapshotStream
 from topologies.backup.job.source_nodes import SnapshotSource
 from topologies.backup.repository.catalogue import shard_file, tags_of
@@ -48,12 +49,20 @@ class ShardSnapshots:
     """The snapshots of one backup. After `take`, `records` has those that were stored, `pause_seconds` how long writes waited."""
 
     def __init__(
-        self, access: Access, settings: BackupSettings, repository: Repository, backup_id: str, report: Report, watch: Watch
+        self,
+        access: Access,
+        settings: BackupSettings,
+        repository: Repository,
+        backup_id: str,
+        report: Report,
+        watch: Watch,
+        copies: SnapshotCopies,
     ) -> None:
         self.records: list[ShardRecord] = []
         self.pause_seconds: float | None = None
         self._access, self._settings, self._repository = access, settings, repository
         self._backup_id, self._report, self._watch = backup_id, report, watch
+        self._copies = copies
         self._rate_limit = RateLimit(settings.rate_limit) if settings.rate_limit else None
         self._may_begin = threading.Event()
         self._stopping = threading.Event()
@@ -65,6 +74,7 @@ class ShardSnapshots:
     def take(self, fleet: Fleet, sources: Sequence[SnapshotSource]) -> None:
         """Take all snapshots. The first failure ends the others, because a part of a backup is worth nothing."""
         self._not_begun = len(sources)
+        self._copies.begin(sources)
         is_paused = self._settings.pause_milliseconds > 0
         width = len(sources) if is_paused else min(WIDTH, len(sources))
         with ThreadPoolExecutor(max(1, width), thread_name_prefix="shard") as pool:
@@ -133,6 +143,7 @@ class ShardSnapshots:
                     self._require_others(source)
                     checksum.update(chunk)
                     upload.write(chunk)
+                    self._copies.write(source.shard, chunk)
                     size += len(chunk)
                     if time.monotonic() - reported_at > PROGRESS_SECONDS:
                         reported_at = time.monotonic()

@@ -4,8 +4,10 @@ import hashlib
 import json
 import time
 from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict
 from datetime import UTC, datetime
+from functools import partial
 from typing import Any
 
 from topologies.backup.agent.schedule import is_ahead
@@ -25,6 +27,9 @@ from topologies.backup.repository.suspect_backups import explain_suspect
 from topologies.errors import CheckFailed, ToolkitError
 from topologies.remedies import Remedy, guide
 from topologies.util.byte_sizes import format_bytes
+
+READ_WIDTH = 4
+"""Snapshots that are read from the repository at the same time."""
 
 
 def verify(job: JobContext, request: protocol.Verify) -> Verification:
@@ -46,11 +51,26 @@ def verify(job: JobContext, request: protocol.Verify) -> Verification:
             for shard in manifest.shards:
                 _verify_shard(job, repository, manifest, shard)
         except CheckFailed as error:
-            record(job, entry, "verification", "failed", {"reason": str(error)})
-            raise CheckFailed(f"backup {entry.id} is damaged: ", error) from None
+            raise _record_damage(job, entry.id, error) from None
         done = Verification(entry.id, manifest.bytes, time.time() - began)
-        record(job, entry, "verification", "passed", asdict(done))
+        record(job, entry.id, "verification", "passed", asdict(done))
     return done
+
+
+def read_back(job: JobContext, manifest: Manifest) -> None:
+    """Compare the stored snapshots of a new backup with their checksums. Raises CheckFailed, and records that."""
+    job.report("reading the backup from the repository")
+    try:
+        with ThreadPoolExecutor(READ_WIDTH) as pool:
+            list(pool.map(partial(_verify_shard, job, job.repository, manifest), manifest.shards))
+    except CheckFailed as error:
+        raise _record_damage(job, manifest.id, error) from None
+
+
+def _record_damage(job: JobContext, backup: str, error: CheckFailed) -> CheckFailed:
+    """Mark a backup as damaged in the catalogue, and return the error to raise."""
+    record(job, backup, "verification", "failed", {"reason": str(error)})
+    return CheckFailed(f"backup {backup} is damaged: ", error)
 
 
 def _verify_shard(job: JobContext, repository: Repository, manifest: Manifest, shard: ShardRecord) -> None:
@@ -66,11 +86,11 @@ def _verify_shard(job: JobContext, repository: Repository, manifest: Manifest, s
     job.report(f"shard {shard.shard}: {format_bytes(size)} are unchanged")
 
 
-def record(job: JobContext, entry: BackupEntry, kind: str, state: str, content: dict[str, Any]) -> None:
+def record(job: JobContext, backup: str, kind: str, state: str, content: dict[str, Any]) -> None:
     """Store the result of an examination in the catalogue. A failure is noted even if the repository is unreachable."""
-    note = {"id": entry.id, "state": state, "at": time.time(), **content}
+    note = {"id": backup, "state": state, "at": time.time(), **content}
     job.home.note(**{f"last_{kind}": note})
-    tags = tags_of(job.stack, entry.id, kind, state=state)
+    tags = tags_of(job.stack, backup, kind, state=state)
     try:
         job.repository.store_text(f"{kind}.json", json.dumps(note), tags)
     except ToolkitError:
@@ -83,7 +103,7 @@ def accept(job: JobContext, request: protocol.Accept) -> str:
     with job.home.lock("accept"):
         entry = job.find(request.backup)
         remove_abandoned_locks(job)
-        record(job, entry, "acceptance", "passed", {})
+        record(job, entry.id, "acceptance", "passed", {})
         if (last := job.home.status().get("last_success")) and last["id"] == entry.id:
             job.home.note(last_success={**last, "suspicion": None})
     return entry.id

@@ -8,13 +8,14 @@ import os
 import threading
 import time
 from collections.abc import Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor, as_completed
+from concurrent.futures import Future, ThreadPoolExecutor, as_completed
+from contextlib import closing
 from functools import reduce
 from operator import add
 
 from topologies.backup.job.protocol import Record
 from topologies.backup.job.resource_limits import yield_to_servers
-from topologies.backup.job.run_job import run_job
+from topologies.backup.job.run_job import JobContainer, run_job
 from topologies.backup.repository.manifest import Manifest, ShardRecord
 from topologies.backup.restore.compatibility import engine_problem
 from topologies.backup.restore.extract import extracted
@@ -31,6 +32,47 @@ from topologies.util.plural import plural
 from topologies.util.progress import Report
 
 
+class ShardDigests:
+    """Reads the digests of a backup's snapshots in the background, on half of the CPUs. `close` ends what is not done."""
+
+    def __init__(self, manifest: Manifest, engine: TemporaryEngine, stack: str, report: Report) -> None:
+        now_ms = time.time_ns() // 1_000_000
+        self._boundaries = of_data(manifest.digest).boundaries_ms if manifest.digest else boundaries_from(now_ms)
+        self._engine = engine
+        self._stack = stack
+        self._report = report
+        self._stopping = threading.Event()
+        self._pool = ThreadPoolExecutor(max(1, (os.cpu_count() or 1) // 2), "digest", initializer=yield_to_servers)
+        self._readings: dict[str, Future[Digest]] = {}
+
+    def begin(self, contents: Sequence[FilesOnVolume]) -> None:
+        for content in contents:
+            self._readings[content.name] = self._pool.submit(self._read, content)
+
+    def wait(self) -> dict[str, Digest]:
+        """The digests of all shards that were begun, by their number. The first failure, or an interrupt, ends the others."""
+        try:
+            for reading in as_completed(self._readings.values()):
+                reading.result()
+        except BaseException:
+            self.close()
+            raise
+        return {name: reading.result() for name, reading in self._readings.items()}
+
+    def close(self) -> None:
+        self._stopping.set()
+        self._pool.shutdown()
+
+    def _read(self, content: FilesOnVolume) -> Digest:
+        self._go_on(None)
+        self._report(f"shard {content.name}: loading it into a scratch server and reading its digest")
+        return digest_snapshot(content, self._engine, self._stack, self._boundaries, self._go_on, self._go_on)
+
+    def _go_on(self, _progress: object) -> None:
+        if self._stopping.is_set():
+            raise Undetermined("the digest was given up")
+
+
 def verify_digest(backups: StackBackups, inventory: Inventory, manifest: Manifest, report: Report) -> Digest:
     """Load every snapshot of a backup with servers of the stack's engine, and read the digest of its data.
 
@@ -40,62 +82,36 @@ def verify_digest(backups: StackBackups, inventory: Inventory, manifest: Manifes
     """
     if problem := engine_problem(manifest, inventory):
         raise InvalidInput(f"the data of backup {manifest.id} was not compared: {problem}")
-    with locks_of(backups.access or backups.stack).hold(DIGEST, report):
-        return _verify_digest(backups, inventory.temporary_engine, manifest, report)
+    with (
+        locks_of(backups.access or backups.stack).hold(DIGEST, report),
+        closing(ShardDigests(manifest, inventory.temporary_engine, backups.stack, report)) as digests,
+    ):
+        return complete_digest(backups, manifest, digests, report)
 
 
-def _verify_digest(backups: StackBackups, engine: TemporaryEngine, manifest: Manifest, report: Report) -> Digest:
+def complete_digest(
+    backups: StackBackups, manifest: Manifest, digests: ShardDigests, report: Report, job: JobContainer | None = None
+) -> Digest:
+    """Read the shards that `digests` has not begun, and then do as `verify_digest` says. `job` may wait to note the result."""
     known = of_data(manifest.digest) if manifest.digest else None
-    boundaries = known.boundaries_ms if known else boundaries_from(time.time_ns() // 1_000_000)
     try:
-        shards = _digests(backups, engine, manifest, boundaries, report)
+        shards = digests.wait()
+        while left := manifest.shards[len(shards) :]:
+            report("reading the backup from the repository")
+            with extracted(backups, manifest, left, report) as contents:
+                digests.begin(contents)
+                shards = digests.wait()
         found = reduce(add, shards.values())
         comparison = compare_copies(known, found) if known else None
         if comparison and comparison.certain:
             require_equal(comparison, f"backup {manifest.id} has other data than when it was read first")
     except (InvalidInput, CheckFailed) as error:
-        run_job(backups, Record(manifest.id, "verification", "failed", {"reason": str(error)}))
+        run_job(backups, Record(manifest.id, "verification", "failed", {"reason": str(error)}), container=job)
         raise CheckFailed(f"backup {manifest.id} is damaged: ", error) from None
     if comparison is None or not comparison.equal:  # a digest of an earlier release may have been read while keys expired
         parts = {name: digest.to_data() for name, digest in shards.items()}
-        run_job(backups, Record(manifest.id, "digest", "passed", {**found.to_data(), "shards": parts}))
+        run_job(backups, Record(manifest.id, "digest", "passed", {**found.to_data(), "shards": parts}), container=job)
     return found
-
-
-def _digests(
-    backups: StackBackups, engine: TemporaryEngine, manifest: Manifest, boundaries: tuple[int, ...], report: Report
-) -> dict[str, Digest]:
-    """The digest of each shard, by its number."""
-    found: dict[str, Digest] = {}
-    while left := manifest.shards[len(found) :]:
-        report("reading the backup from the repository")
-        with extracted(backups, manifest, left, report) as contents:
-            found |= _side_by_side(contents, engine, backups.stack, boundaries, report)
-    return found
-
-
-def _side_by_side(
-    contents: Sequence[FilesOnVolume], engine: TemporaryEngine, stack: str, boundaries: tuple[int, ...], report: Report
-) -> dict[str, Digest]:
-    """Read snapshots on half of the CPUs. The first failure, or an interrupt, ends the others."""
-    stopping = threading.Event()
-
-    def go_on(_progress: object) -> None:
-        if stopping.is_set():
-            raise Undetermined("the digest was given up")
-
-    def read(content: FilesOnVolume) -> Digest:
-        go_on(None)
-        report(f"shard {content.name}: loading it into a scratch server and reading its digest")
-        return digest_snapshot(content, engine, stack, boundaries, go_on, go_on)
-
-    with ThreadPoolExecutor(max(1, (os.cpu_count() or 1) // 2), "digest", initializer=yield_to_servers) as pool:
-        try:
-            jobs = {pool.submit(read, content): content.name for content in contents}
-            found = {jobs[job]: job.result() for job in as_completed(jobs)}
-        finally:
-            stopping.set()
-    return {content.name: found[content.name] for content in contents}
 
 
 def compare_with_stack(manifest: Manifest, access: Access, targets: Mapping[str, ShardRecord]) -> Comparison | None:

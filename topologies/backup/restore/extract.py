@@ -41,8 +41,17 @@ def extracted(
         memory = [shard.used_memory_bytes for shard in shards]
         request = Extract(wanted, manifest.id) if restoring else Extract(wanted, memory_bytes=memory)
         shards = shards[: run_job(writer(backups, volume), request, report)]
-        databases = database_count(manifest.parameters)
-        yield [FilesOnVolume(str(one.shard), f"{one.snapshot}/{one.sha256}", volume, str(one.shard), databases) for one in shards]
+        yield contents_on(volume, manifest, shards)
+
+
+def contents_on(volume: str, manifest: Manifest, shards: Sequence[ShardRecord]) -> list[FilesOnVolume]:
+    """The snapshots that a job has written to `volume`."""
+    databases = database_count(manifest.parameters)
+    contents = []
+    for shard in shards:
+        name = str(shard.shard)
+        contents.append(FilesOnVolume(name, f"{shard.snapshot}/{shard.sha256}", volume, name, databases))
+    return contents
 
 
 def writer(backups: StackBackups, volume: str) -> StackBackups:

@@ -1,0 +1,52 @@
+"""`backup create` loads copies of its snapshots while it reads the repository back."""
+
+import json
+import signal
+
+import pytest
+
+from tests.live.backup.test_backup_interrupted import begin
+from tests.live.harness import engine
+from tests.live.ledger import fill
+from tests.smoke.checks import HANG_SECONDS
+from tests.waiting import wait_until
+from topologies.errors import ExitCode
+
+LOADING = b"loading it into a scratch server"
+READ_BACK = "reading the backup from the repository"
+
+
+def temporary_objects(stack):
+    containers = engine().containers.list(all=True, filters={"name": f"redis-{stack.name}-(scratch|backup-job)"})
+    volumes = engine().volumes.list(filters={"name": f"redis-{stack.name}-files"})
+    return [found.name for found in (*containers, *volumes)]
+
+
+def interrupt_while_it_loads(stack, number):
+    with begin(stack, "backup", "create") as process:
+        assert any(LOADING in line for line in process.stdout)
+        process.send_signal(number)
+        print(process.stdout.read().decode())
+    return process.returncode
+
+
+@pytest.mark.parametrize("topology", ["cluster", pytest.param("standalone", marks=pytest.mark.full)])
+def test_the_digest_of_the_copies_is_that_of_the_repository_also_after_interruptions(start, topology):
+    stack = start({"topology": topology, "replicas": 0, "memory": {"maxmemory": "64mb"}})
+    fill(stack.access(), "before", 300)
+    assert interrupt_while_it_loads(stack, signal.SIGINT) == ExitCode.INTERRUPTED
+    assert temporary_objects(stack) == []
+
+    created = stack.script("backup", "create", "--json").ok()
+    assert created.text.index(LOADING.decode()) < created.text.index(READ_BACK)
+    assert temporary_objects(stack) == []
+    made = json.loads(created.output)
+    assert made["digest"]["keys"] == 300
+    stored = json.loads(stack.script("backup", "show", made["id"], "--json").ok().output)
+    fetched = json.loads(stack.script("backup", "verify", made["id"], "--json").ok().output)
+    assert made["digest"]["digest"] == stored["digest"]["digest"] == fetched["digest"]["digest"]
+
+    interrupt_while_it_loads(stack, signal.SIGKILL)
+    wait_until("the end of the job", lambda: " ".join(name for name in temporary_objects(stack) if "job" in name), HANG_SECONDS)
+    stack.script("backup", "create").ok()
+    assert temporary_objects(stack) == []
