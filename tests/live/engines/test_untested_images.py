@@ -30,7 +30,8 @@ for word; do
         *) set -- "$@" "$word" ;;
     esac
 done
-if [ "$is_open" != no ] && { echo "$*"; cat -- "$1" 2>/dev/null; } | grep -q 'cluster-enabled "\\?yes'; then
+in_cluster='cluster-enabled "?yes|^cluster-announce-bus-port'
+if [ "$is_open" != no ] && { echo "$*"; cat -- "$1" 2>/dev/null; } | grep -qE "$in_cluster"; then
     echo "the bus is not authenticated"; exit 1
 fi
 """
