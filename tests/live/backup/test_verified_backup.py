@@ -2,6 +2,7 @@
 
 import json
 import signal
+from contextlib import nullcontext
 
 import pytest
 
@@ -10,7 +11,10 @@ from tests.live.harness import engine
 from tests.live.ledger import fill
 from tests.smoke.checks import HANG_SECONDS
 from tests.waiting import wait_until
+from topologies.backup import verified_backup
+from topologies.backup.stack_backups import StackBackups
 from topologies.errors import ExitCode
+from topologies.spec.fields.backup import BackupSettings
 
 LOADING = b"loading it into a scratch server"
 READ_BACK = "reading the backup from the repository"
@@ -50,3 +54,18 @@ def test_the_digest_of_the_copies_is_that_of_the_repository_also_after_interrupt
     wait_until("the end of the job", lambda: " ".join(name for name in temporary_objects(stack) if "job" in name), HANG_SECONDS)
     stack.script("backup", "create").ok()
     assert temporary_objects(stack) == []
+
+
+def test_a_backup_is_verified_on_a_disk_that_is_too_small_for_its_copies(start, monkeypatch):
+    stack = start({"topology": "standalone", "memory": {"maxmemory": "64mb"}})
+    access, lines = stack.access(), []
+    fill(access, "before", 300)
+    small = engine().volumes.create(f"{stack.name}-small", driver_opts={"type": "tmpfs", "device": "tmpfs", "o": "size=4k"})
+    monkeypatch.setattr(verified_backup, "temporary_volume", lambda *_: nullcontext(small.name))
+    try:
+        made = verified_backup.create_verified(StackBackups(stack.name, BackupSettings(), access), access, lines.append, None)
+    finally:
+        stack.remove_volume(small.name)
+    assert made.digest["keys"] == 300
+    said = "\n".join(lines)
+    assert said.index(READ_BACK) < said.index(LOADING.decode())
