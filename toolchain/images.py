@@ -1,6 +1,6 @@
 """Builds the toolkit's images ahead of their first use, or again with the newest fixes of their packages.
 
-usage: python -m toolchain.images [--rebuild] NAME|all ...     NAME: client, monitoring, endpoint, redis-8.8, valkey-9.1, …
+usage: python -m toolchain.images [--rebuild] NAME|all ...     NAME: client, monitoring, endpoint, forwarder, redis-8.8, …
 """
 
 import sys

@@ -82,10 +82,13 @@ class Turn:
     undo: Callable[[], None]
 
 
-def cut_over(access: Access, are_stopped: bool, say: Report, report: Watch) -> Switch | None:
+def cut_over(
+    access: Access, are_stopped: bool, say: Report, report: Watch, before_last_changes: Callable[[], None] = lambda: None
+) -> Switch | None:
     """Open the stack instead of the source. Until the source refuses writes, every failure leaves it as it was.
 
     `are_stopped`: the applications do not write any more, so the source, which may be unable to, need not refuse anything.
+    `before_last_changes` runs when all keys are compared, while the source still takes writes.
 
     Returns None when an earlier run had moved the writes already, and only the stack had to be opened.
     """
@@ -115,6 +118,7 @@ def cut_over(access: Access, are_stopped: bool, say: Report, report: Watch) -> S
 
             @contextmanager
             def prepare() -> Iterator[Steps]:
+                before_last_changes()
                 _require_same_shards(source, present_source(source, source.login))
                 require_limits(access, say)
                 write_record(stack, refused)

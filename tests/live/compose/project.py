@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from tests.live.harness import ROOT, build_image, fresh_name
+from tests.live.harness import ROOT, build_image, engine, fresh_name
 from tests.live.new_user import WITHOUT_TIME_LIMITS, give_to_user
 from tests.live.programs import Program, remove_components
 from tests.live.shown_output import examples_in
@@ -22,8 +22,20 @@ class Shop:
     user: Program
     stack: str
 
+    def words(self, line: str) -> list[str]:
+        return shlex.split(line.replace("shop", self.stack))
+
     def type(self, *lines: str) -> str:
-        return "".join(self.user.run(*shlex.split(line.replace("shop", self.stack))) for line in lines)
+        return "".join(self.user.run(*self.words(line)) for line in lines)
+
+    def attempt(self, line: str):
+        return self.user.attempt(*self.words(line))
+
+    def container(self, service: str):
+        return engine().containers.get(f"{self.stack}-{service}-1")
+
+    def started_at(self, service: str) -> str:
+        return self.container(service).attrs["State"]["StartedAt"]
 
     def orders(self, service: str, event: str) -> set[str]:
         return set(re.findall(rf"{event} (\d+)", self.user.run("docker", "compose", "logs", service)))
@@ -40,10 +52,15 @@ class Shop:
 
         wait_until("the application", missing, HANG_SECONDS, 1)
 
+    def await_scheduler(self) -> None:
+        """Wait until the scheduler holds its lock."""
+        earlier = self.orders("scheduler", "tick")
+        wait_until("the scheduler", lambda: "" if self.orders("scheduler", "tick") - earlier else "no tick", HANG_SECONDS, 1)
+
 
 @contextmanager
 def running_shop(user: Program, password: str, port: int):
-    for image in ("client", "redis-8.8"):
+    for image in ("client", "redis-8.8", "forwarder"):
         build_image(image)
     stack, home = fresh_name("shop"), Path(user.env["HOME"])
     folder = shutil.copytree(Path(__file__).with_name("shop"), home / stack)
@@ -75,8 +92,12 @@ def follow_the_page(shop: Shop) -> None:
     assert "applications must change nothing" in shop.type(*create)
     too_early = shop.user.attempt("redis-topologies", "compose", "--stack", shop.stack)
     assert "closed to applications" in too_early.stderr
-    shop.type(*switch)
+    other_platform = "linux/arm64" if engine().version()["Arch"] == "amd64" else "linux/amd64"
+    print(shop.type(*(f"env DOCKER_DEFAULT_PLATFORM={other_platform} {line}" for line in switch)))
     shop.await_work(is_complete=True)
+    shop.await_scheduler()
+    assert shop.type("""docker compose exec -T redis sh -c 'redis-cli -p $PORT ${SECRET:+-a $SECRET} PING'""") == "PONG\n"
+    assert "Forwarders" in shop.type("redis-topologies verify --stack shop")
 
     onto_itself = shop.user.attempt("redis-topologies", "migrate", "back", "--stack", shop.stack, "--accept-loss")
     assert "is no server of its own" in onto_itself.stderr

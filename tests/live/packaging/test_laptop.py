@@ -15,7 +15,7 @@ from tests.live.new_user import follow_tutorial, give_to_user, new_user, wheel_o
 from topologies.remedies import Remedy
 
 pytestmark = pytest.mark.full
-IMAGES = {"redis-8.8": "node:redis-8.8", "client": "client:1", "endpoint": "endpoint:1"}
+IMAGES = {"redis-8.8": "node:redis-8.8", "client": "client:1", "endpoint": "endpoint:1", "forwarder": "forwarder:1"}
 
 
 @pytest.fixture(scope="module")

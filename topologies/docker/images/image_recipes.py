@@ -14,6 +14,7 @@ from topologies.spec.engine_versions import Release, release
 BASE_REPOSITORY = "redis-topologies/debian"
 MONITORING_IMAGE = "redis-topologies/monitoring:1"
 ENDPOINT_IMAGE = "redis-topologies/endpoint:1"
+FORWARDER_IMAGE = "redis-topologies/forwarder:1"
 KIND_LABEL = f"{LABEL_PREFIX}.image"
 """On every image that the toolkit has built. Containers inherit it."""
 SUITE = "trixie"
@@ -55,6 +56,7 @@ HELPERS = {
         libraries=AGENT_LIBRARIES,
     ),
     ENDPOINT_IMAGE: Recipe("endpoint", packages=("haproxy",)),
+    FORWARDER_IMAGE: Recipe("forwarder", packages=("haproxy", "redis-tools", "valkey-tools")),
 }  # fmt: skip
 
 

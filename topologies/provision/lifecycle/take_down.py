@@ -10,6 +10,7 @@ from typing import Any, Literal
 import docker
 from docker.errors import APIError, NotFound
 
+from topologies.docker.containers.forwarders import find_forwarders, has_config_volume
 from topologies.docker.containers.node_containers import Containers
 from topologies.docker.engine.docker_client import docker_client, is_without_engine, use_no_certificates
 from topologies.docker.engine.engine_affinity import follow_stacks, forget_engine
@@ -77,6 +78,7 @@ def take_down(stack: SpecStack, data: Data, options: Sequence[str] = (), dry_run
             require_own(stack, engines)
         if not is_known:
             stack.require_declared()
+        _require_no_forwarder(engines, stack.name)
         is_preview = dry_run or PREVIEW_ONLY in options
         _confirm({stack: None}, engines, data, is_preview or has_yes(options), dry_run)
         if dry_run:
@@ -100,6 +102,16 @@ def take_down(stack: SpecStack, data: Data, options: Sequence[str] = (), dry_run
 def _engines_before(stack: SpecStack, is_known: bool) -> list[docker.DockerClient]:
     """The stack's engines by its state as it is. Nothing is repaired yet, because a repair may remove containers."""
     return open_engines(stack, parse_state(stack.home.export(), absent_hosts(stack.home)) if is_known else StackState())
+
+
+def _require_no_forwarder(engines: Sequence[docker.DockerClient], stack: str) -> None:
+    """Raise UsageError if a Compose project mounts the stack's configuration volume, which Docker would refuse to remove."""
+    forwarders = [forwarder for client in engines for forwarder in find_forwarders(client, stack)]
+    if names := [forwarder["Name"].lstrip("/") for forwarder in forwarders if has_config_volume(forwarder)]:
+        raise UsageError(
+            f"a Compose project uses stack {stack} through {', '.join(names)}. Nothing was changed",
+            Remedy.DOCKER(None, "rm", "--force", *names, when="unless you use `docker compose down` for that", then="this again"),
+        )
 
 
 def _destroy_stack(stack: SpecStack, engines: Sequence[docker.DockerClient], data: Data, options: Sequence[str]) -> int:
@@ -162,6 +174,8 @@ def take_down_program(
         for stack in owners:
             locks.enter_context(stack.locks.hold(UPDATE))
         engines = [docker_client(address) for address in created.engines]
+        for stack in owners:
+            _require_no_forwarder(engines, stack.name)
         _confirm(owners, engines, data, PREVIEW_ONLY in options or has_yes(options), dry_run)
         return ExitCode.OK if dry_run else _destroy_program(project, owners, engines, data, options)
 

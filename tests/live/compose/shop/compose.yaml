@@ -7,6 +7,7 @@ x-application: &application
   volumes: [".:/shop:ro"]
   depends_on: {redis: {condition: service_healthy}}
   environment:
+    CLEANUP_SECONDS: ${CLEANUP_SECONDS:-0}
     PYTHONPATH: /shop:/shop/libraries
     QUEUE_URL: redis://:${SECRET}@redis:${PORT}/0
     CACHE_URL: redis://:${SECRET}@redis:${PORT}/1
@@ -26,6 +27,16 @@ services:
   worker:
     <<: *application
     command: [-m, rq.cli, worker, --quiet, --worker-class, rq.SimpleWorker, --url, "redis://:${SECRET}@redis:${PORT}/0"]
+    networks: [back]
+  scheduler:
+    <<: *application
+    command: [/shop/scheduler.py]
+    depends_on: []
+    networks: [back]
+  database:
+    <<: *application
+    command: [-c, "import signal; signal.pause()"]
+    depends_on: []
     networks: [back]
 
 networks: {back: {internal: true}}
