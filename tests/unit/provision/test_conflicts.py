@@ -10,8 +10,9 @@ from topologies.backup.docker_objects import agent_container, file_server_contai
 from topologies.docker.engine.engine_state import EngineState, FoundContainer, FoundNetwork, FoundVolume
 from topologies.docker.engine.host_network import Route, has_address
 from topologies.plan.addresses import addressing
-from topologies.plan.nodes import Plan, make_plan
+from topologies.plan.nodes import FORWARDER_LABEL, ONE_HOP, Plan, make_plan
 from topologies.provision.preflight import conflicts
+from topologies.remedies import Remedy
 from topologies.spec.fields.stack import Spec
 
 OWNER = "0123456789ab"
@@ -320,3 +321,15 @@ def test_another_subnet_is_refused_while_nodes_run() -> None:
     (problem,) = problems(after, engine_with(after, containers=standing(before), networks=(network,)))
     assert problem.startswith("network.subnet is 10.50.0.0/24, but the nodes of stack shop run in 10.40.0.0/24")
     assert problems(after, engine_with(after, networks=(network,))) == (), "an interrupted `down` has left the network alone"
+
+
+@pytest.mark.parametrize(
+    ("is_open", "is_exposed", "sysctls", "is_refused"),
+    [(True, True, {}, True), (True, True, ONE_HOP, False), (True, False, {}, False), (False, True, {}, False)],
+)
+def test_a_login_without_a_password_waits_for_a_forwarder_that_keeps_other_machines_out(is_open, is_exposed, sysctls, is_refused):
+    plan = plan_of("standalone", passwordless_login=is_open)
+    labels = {FORWARDER_LABEL: "shop", "com.docker.compose.service": "redis", "com.docker.compose.project.working_dir": "/shop"}
+    forwarder = FoundContainer("shop-redis-1", labels, "sha256:2", frozenset(), False, sysctls=sysctls)
+    found = conflicts.problems(plan, engine_with(plan, containers=(forwarder,), is_exposed=is_exposed))
+    assert [advice.remedy for problem in found for advice in problem.advice] == ([Remedy.COMPOSE] if is_refused else [])

@@ -10,7 +10,7 @@ from docker.errors import NotFound
 from topologies.docker.engine.docker_client import address_of, is_local
 from topologies.docker.engine.exposure import forwards_from_neighbours
 from topologies.docker.engine.host_network import Route, listening, read_routes
-from topologies.plan.nodes import LABEL_PREFIX
+from topologies.plan.nodes import FORWARDER_LABEL, LABEL_PREFIX
 from topologies.spec.host_names import LOCAL_HOST
 
 BRIDGE_NAME = "com.docker.network.bridge.name"
@@ -21,6 +21,7 @@ class FoundContainer:
     """A container, running or not; `published` are its ports on the Docker host, whose name in the spec is `docker_host`.
 
     `endpoints` tell where ports of a running container are published: port inside -> address and port on the Docker host.
+    `sysctls` are read only for forwarders.
     """
 
     name: str
@@ -31,6 +32,7 @@ class FoundContainer:
     command: str = ""
     docker_host: str = LOCAL_HOST
     endpoints: Mapping[int, tuple[str, int]] = field(default_factory=dict)
+    sysctls: Mapping[str, str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)
@@ -110,6 +112,7 @@ def read_state(
                 running=entry["State"] == "running",
                 command=entry.get("Command") or "",
                 docker_host=docker_host,
+                sysctls=_forwarder_sysctls(client, entry),
                 endpoints={
                     port["PrivatePort"]: (port.get("IP", ""), port["PublicPort"])
                     for port in entry.get("Ports") or ()
@@ -153,6 +156,15 @@ def _published_ports(client: docker.DockerClient, entry: Mapping[str, Any]) -> f
     except NotFound:
         return frozenset()
     return frozenset(int(one["HostPort"]) for found in bindings.values() for one in found or () if one["HostPort"])
+
+
+def _forwarder_sysctls(client: docker.DockerClient, entry: Mapping[str, Any]) -> Mapping[str, str]:
+    if FORWARDER_LABEL not in (entry.get("Labels") or {}):
+        return {}
+    try:
+        return client.api.inspect_container(entry["Id"])["HostConfig"].get("Sysctls") or {}
+    except NotFound:
+        return {}
 
 
 def managed_swarm(info: Mapping[str, Any]) -> str:

@@ -7,10 +7,20 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from ipaddress import IPv4Network
 
 from topologies.backup.docker_objects import agent_container, file_server_container
+from topologies.docker.containers.forwarders import renewal
 from topologies.docker.engine.engine_state import NO_LEADER, EngineState, FoundVolume, joined, stack_of
 from topologies.plan.config_files import TLS_ARGUMENT
 from topologies.plan.endpoints import planned_endpoints
-from topologies.plan.nodes import LABEL_PREFIX, PORT_LABEL, TEMPORARY_REPLICA, TLS_LABEL, Plan, PlannedNode
+from topologies.plan.nodes import (
+    FORWARDER_LABEL,
+    LABEL_PREFIX,
+    ONE_HOP,
+    PORT_LABEL,
+    TEMPORARY_REPLICA,
+    TLS_LABEL,
+    Plan,
+    PlannedNode,
+)
 from topologies.plan.redis_conf_parameters import data_node_parameters
 from topologies.provision.preflight.existing_nodes import own_containers
 from topologies.remedies import Advice, Message, Remedy, advised
@@ -33,6 +43,7 @@ def problems(plan: Plan, *states: EngineState, own: EngineState | None = None) -
         *_changes(plan, state),
         *_inside_ports(plan, state),
         *_encryption(plan, state),
+        *_open_forwarders(plan, state),
         *_kept_data(plan, state),
         *_running_data(plan, state),
     )
@@ -198,6 +209,16 @@ def _encryption(plan: Plan, state: EngineState) -> Iterator[str]:
             f"tls is {wanted}, but this stack runs with tls: {'off' if wanted == 'required' else before}; use tls: preferred "
             "first, which has both, let your applications change, then set it again"
         )
+
+
+def _open_forwarders(plan: Plan, state: EngineState) -> Iterator[Message]:
+    """Refuse a login without a password while other machines can reach it through the forwarder of a Compose project."""
+    if not (plan.spec.passwordless_login and state.is_exposed):
+        return
+    for found in state.containers:
+        if found.labels.get(FORWARDER_LABEL) == plan.stack and not ONE_HOP.items() <= found.sysctls.items():
+            reason = f"passwordless_login is true, but on this Docker engine other machines can connect through {found.name}"
+            yield advised(reason, renewal(found.labels))
 
 
 def _kept_data(plan: Plan, state: EngineState) -> Iterator[Message]:
