@@ -460,7 +460,7 @@ class CommonArgs(TypedDict, total=False):
     network. It is refused with `hosts`, and with a `network.address` other than loopback"""
     app_commands: Sequence[str] | str
     """administrative commands that `app` may also run, for example `[CONFIG GET]` for Spring Session. `plan` says what each
-    one exposes; default: none"""
+    one exposes"""
     labels: Mapping[str, str | bool | int]
     """your own Docker labels for the containers of nodes and endpoints. A change replaces them one at a time"""
     users: Mapping[str, str]

@@ -112,5 +112,6 @@ def test_every_field_of_a_spec_is_left_out_or_known_to_stay_inside_the_stack():
     harmless = {
         "topology", "engine", "shards", "replicas", "memory", "persistence", "restart", "replication", "sentinel", "cluster",
         "endpoint", "tls", "rotation", "limits", "objectives", "users", "password_only_login", "passwordless_login", "parameters",
+        "app_commands",
     }  # fmt: skip
     assert set(Spec.model_fields) - set(LEFT_OUT) == harmless

@@ -420,7 +420,7 @@ class Spec(_Model):
     app_commands: Commands = Field(
         (),
         description="administrative commands that `app` may also run, for example `[CONFIG GET]` for Spring Session. `plan` says "
-        "what each one exposes; default: none",
+        "what each one exposes",
     )
     labels: dict[str, LabelValue] = Field(
         default_factory=dict,
