@@ -236,17 +236,18 @@ def run(
             }
         )
         return
+    if found.primaries[0].is_container:
+        service = ["--service", source.removeprefix(COMPOSE)] if source and source != COMPOSE else []
+        next_step = f"to switch the project to the stack: `{Remedy.COMPOSE(stack, *service, '--switch').command()}`"
+    else:
+        next_step = f"when your applications can reach the stack: `{Remedy.CUT_OVER(stack).command()}`"
     make_console().print(
         f"stack {stack} holds what {found.primaries[0]} holds: {plural(compared.keys, 'key')} compared, after {seconds:.1f} s; "
         f"{status.changes:,} changes were passed on meanwhile\n{not_compared(keys, fields)}\n"
         + "".join(f"applications must change {change}\n" for change in changes or [NO_CHANGE])
-        + f"when your applications can reach the stack: `{Remedy.CUT_OVER(stack).command()}`",
+        + next_step,
         soft_wrap=True,
     )
-    if found.primaries[0].is_container:
-        make_console().print(
-            f"right after that, lead the service to the stack: `{Remedy.COMPOSE(stack).command()}`", soft_wrap=True
-        )
 
 
 @app.command("cut-over")

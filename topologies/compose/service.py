@@ -44,7 +44,10 @@ REASONS = {
 def server_of_service(project: ComposeProject, name: str) -> FormerServer:
     """The server as the project's files describe it."""
     service = project.services[name]
-    return _read_service(service, partial(_mounted_file, project, service))
+    server = _read_service(service, partial(_mounted_file, project, service))
+    if project.unset and server.value("requirepass", default="absent") == "":
+        server.unread.append("the value of requirepass")
+    return server
 
 
 def likely_passwords(project: ComposeProject, name: str, container: Any) -> list[str]:

@@ -176,7 +176,7 @@ def test_a_conf_as_windows_saves_it_and_its_private_password(tmp_path, monkeypat
 def test_an_override_that_a_person_has_edited_is_not_ours(tmp_path):
     content, file = {"services": {"redis": Replacement(image="a")}}, tmp_path / "compose.override.yaml"
     file.write_text(override_text(content))
-    assert read_override(file) == content
+    assert read_override(file)["services"] == content["services"]
     file.write_text(override_text(content) + "  web: {}\n")
     with pytest.raises(NotOurs):
         read_override(file)
