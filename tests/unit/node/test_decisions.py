@@ -1,0 +1,355 @@
+"""One table of cases for each decision of a node's start and of its election. test_confirm.py has those of confirm.sh."""
+
+import os
+import subprocess
+
+import pytest
+
+from topologies.paths import NODE_SCRIPTS
+
+BOUND_SECONDS = 9
+PRELUDE = f"""
+scripts=$0
+command() {{ echo client; }} # nothing is looked for on this machine
+. "$0/load.sh"
+STACK=shop NODE=node-1 ADDRESS=me PORT=1 LINK_PORT=1 SERVICE=main PEERS='a b' SHARD_PEERS='a b'
+TOPOLOGY=sentinel RESTART=immediate
+SENTINELS='s1 s2 s3' SENTINEL_PORT=2 QUORUM=2 FAILOVER_BOUND_SECONDS={BOUND_SECONDS}
+DATA=. shared=. HISTORIES=histories
+"""
+PATHS = {
+    "fenced": "fenced",
+    "manifest": "appendonlydir/appendonly.aof.manifest",
+    "log-parts": "appendonlydir/a.1.incr.aof",
+    "snapshot": "dump.rdb",
+    "nodes.conf": "nodes.conf",
+}
+
+
+@pytest.fixture
+def shell(tmp_path):
+    def run(script: str, *arguments: object, files: str = "", **settings: object) -> str:
+        for folder in ("appendonlydir", "histories"):
+            (tmp_path / folder).mkdir(exist_ok=True)
+        (tmp_path / "declared.conf").write_text("appendonly yes\n" if "persistent" in files else "")
+        for word in filter(None, files.split(",")):
+            if word in PATHS:
+                (tmp_path / PATHS[word]).write_text("x\n")
+            elif word.startswith("appendonly="):
+                (tmp_path / "server.conf").write_text(word.replace("=", " ") + "\n")
+        assignments = "".join(f"{name}='{value}'\n" for name, value in settings.items())
+        command = ["sh", "-uc", PRELUDE + assignments + script, NODE_SCRIPTS, *map(str, arguments)]
+        done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False, timeout=60)
+        assert done.stderr == ""
+        return done.stdout.strip()
+
+    return run
+
+
+def lines(text: str) -> str:
+    return text.replace("; ", "\n")
+
+
+LOG = "appendonly=yes,manifest,log-parts,persistent"
+LOST_MANIFEST = "appendonly=yes,log-parts,persistent"
+SNAPSHOT = "appendonly=no,snapshot,persistent"
+LOST_FILES = "appendonly=yes,persistent"
+CACHE = "appendonly=no"
+
+
+@pytest.mark.parametrize(
+    ("topology", "last_role", "files", "kind"),
+    [
+        ("sentinel", "primary", LOG, "log"),
+        ("sentinel", "primary", f"{LOG},snapshot", "log"),
+        ("sentinel", "primary", "manifest", "log"),  # an earlier release did not note `appendonly`
+        ("sentinel", "primary", SNAPSHOT, "snapshot"),
+        ("sentinel", "primary", f"{SNAPSHOT},manifest", "snapshot"),
+        ("sentinel", "primary", CACHE, "nothing"),
+        ("sentinel", "primary", LOST_FILES, "nothing"),
+        ("sentinel", "primary", f"{LOST_MANIFEST},snapshot", "nothing"),
+        ("sentinel", "primary", f"{LOST_FILES},fenced", "replacing"),
+        ("sentinel", "replica", LOG, "harmless"),
+        ("sentinel", "blank", "", "harmless"),
+        ("cluster", "primary", f"{LOG},nodes.conf", "log"),
+        ("cluster", "replica", f"{LOG},nodes.conf", "replica"),
+        ("cluster", "replica", f"{LOG},nodes.conf,fenced", "harmless"),
+        ("cluster", "replica", LOG, "nameless"),
+        ("cluster", "replica", SNAPSHOT, "nameless"),
+        ("cluster", "replica", LOST_FILES, "harmless"),
+    ],
+)
+def test_what_a_node_would_serve(shell, topology, last_role, files, kind):
+    script = f"was_primary() {{ [ {last_role} = primary ]; }}; kind_of_files"
+    assert (shell(script, files=files, TOPOLOGY=topology) or "harmless") == kind
+
+
+@pytest.mark.parametrize(
+    ("restart", "files", "answer"),
+    [
+        ("immediate", LOG, "no"),
+        ("immediate", SNAPSHOT, "no"),
+        ("immediate", LOST_MANIFEST, "yes"),
+        ("immediate", f"{LOST_MANIFEST},fenced", "no"),
+        ("after-failover", LOG, "yes"),
+        ("never", LOG, "no"),
+        ("never", SNAPSHOT, "yes"),
+        ("never", "", "yes"),
+    ],
+)
+def test_whether_a_crash_may_have_left_a_primary_behind_its_replicas(shell, restart, files, answer):
+    assert shell("may_be_behind && echo yes || echo no", files=files, RESTART=restart) == answer
+
+
+SLACK = 64 + 3 * 256
+
+
+@pytest.mark.parametrize(
+    ("kind", "replica_offset", "log_bytes", "record", "verdict"),
+    [
+        ("log", 9999, 100, "none", "unproven"),
+        ("log", 9999, 100, "damaged", "unproven"),
+        ("log", 1, 100, "unseen", "newer"),
+        ("snapshot", 1, 0, "unseen", "newer"),
+        ("snapshot", 5000, 0, "latest 0 5000", "newer"),
+        ("snapshot", 4999, 0, "latest 0 5000", "unproven"),
+        ("snapshot", 5000, 100, "latest 100 5000", "newer"),
+        ("snapshot", 9999, 0, "earlier 0 5000", "unproven"),
+        ("log", 5000, 100, "latest 0 5000", "newer"),  # the log was switched off by hand
+        ("log", 5000 + SLACK, 100, "latest 100 5000", "unproven"),
+        ("log", 5001 + SLACK, 100, "latest 100 5000", "newer"),
+        ("log", 5060 + SLACK, 130, "latest 100 5000", "unproven"),  # growth counts twice
+        ("log", 5061 + SLACK, 130, "latest 100 5000", "newer"),
+        ("log", 4970 + SLACK, 70, "latest 100 5000", "unproven"),  # what was cut off counts once
+        ("log", 4971 + SLACK, 70, "latest 100 5000", "newer"),
+        ("log", 9999, 100, "earlier 100 5000", "newer"),
+        ("log", 9999, 99, "earlier 100 5000", "unproven"),  # rewritten in a later history
+    ],
+)
+def test_whether_a_replica_is_beyond_the_files(shell, tmp_path, kind, replica_offset, log_bytes, record, verdict):
+    age, _, position = record.partition(" ")
+    (tmp_path / "histories").mkdir()
+    if age in ("unseen", "earlier"):
+        (tmp_path / "histories/other").write_text("1 1 1 0\n")
+    if age in ("damaged", "earlier", "latest"):
+        (tmp_path / "histories/its").write_text(position.replace(" ", " 0 ") + " 0\n")
+        os.utime(tmp_path / "histories/its", (1, 1))
+    script = f'log_bytes() {{ echo {log_bytes}; }}; is_beyond_files "$@" its && echo newer || echo unproven'
+    assert shell(script, kind, replica_offset) == verdict
+
+
+@pytest.mark.parametrize(
+    ("kind", "state", "content", "verdict"),
+    [
+        ("log", "synced", "keys", "compare"),
+        ("log", "synced", "empty", "compare"),  # FLUSHALL is a write, too
+        ("snapshot", "synced", "keys", "compare"),
+        ("nothing", "synced", "keys", "newer"),
+        ("nameless", "synced", "keys", "newer"),
+        ("replica", "synced", "keys", "newer"),
+        ("nothing", "synced", "empty", "unproven"),
+        ("replacing", "synced", "keys", "unproven"),
+        ("log", "stale", "keys", "unproven"),
+        ("nothing", "stale", "keys", "unproven"),
+        ("nothing", "other", "keys", "unproven"),
+        ("nothing", "primary", "keys", "unproven"),
+        ("nothing", "silent", "empty", "unproven"),
+    ],
+)
+def test_which_copy_can_be_newer(shell, kind, state, content, verdict):
+    script = 'is_beyond_files() { echo compare; false; }; newer_replica "$1" "$2 newer 1 its $3"'
+    assert (shell(script, kind, state, content) or "unproven") == verdict
+
+
+SYNCED, STALE, SILENT = "synced a 9 its keys", "stale a 1 its keys", "silent b 0 - empty"
+EMPTY, PRIMARY, OTHER = "synced a 9 its empty", "primary b 9 its keys", "other b 9 its keys"
+
+
+@pytest.mark.parametrize(
+    ("kind", "files", "restart", "views", "waited_seconds", "verdict", "advice"),
+    [
+        ("log", LOG, "immediate", SYNCED, 0, "start", ""),
+        ("log", LOG, "after-failover", SYNCED, 0, "wait", "switchover --stack shop --accept-loss"),
+        ("log", LOG, "after-failover", f"{STALE}; {SILENT}", 0, "start", ""),
+        ("replacing", f"{LOST_MANIFEST},fenced", "immediate", SYNCED, 0, "start", ""),
+        ("replacing", f"{LOST_MANIFEST},fenced", "after-failover", SYNCED, 0, "wait", "--accept-loss"),
+        ("snapshot", SNAPSHOT, "immediate", SYNCED, 0, "wait", "--accept-loss"),
+        ("snapshot", SNAPSHOT, "immediate", f"{EMPTY}; {OTHER}", 0, "start", ""),
+        ("snapshot", SNAPSHOT, "immediate", f"{STALE}; {SILENT}", 0, "start", ""),
+        ("nothing", LOST_FILES, "immediate", f"{STALE}; {SILENT}", 0, "wait", "--accept-loss"),
+        ("nothing", LOST_FILES, "immediate", f"{EMPTY}; {SILENT}", 3600, "wait", "up --stack shop"),
+        ("nothing", LOST_FILES, "immediate", f"{EMPTY}; {PRIMARY}", 0, "start", ""),
+        ("nothing", CACHE, "immediate", SILENT, 0, "start", ""),
+        ("nothing", LOST_MANIFEST, "immediate", EMPTY, 0, "wait", "restore a backup"),
+        ("nothing", LOST_MANIFEST, "immediate", "", 0, "wait", "restore a backup"),
+        ("nameless", LOG, "immediate", STALE, 3600, "wait", "--accept-loss"),
+        ("nameless", LOG, "immediate", SILENT, BOUND_SECONDS - 1, "wait", "up --stack shop"),
+        ("nameless", LOG, "immediate", SILENT, BOUND_SECONDS, "start", ""),
+        ("replica", LOG, "immediate", STALE, 0, "start", ""),
+        ("replica", LOST_MANIFEST, "immediate", SILENT, 0, "start", ""),
+        ("replica", f"{LOG},before-promotion", "immediate", STALE, 0, "wait", "--accept-loss"),
+        ("replica", f"{LOST_MANIFEST},before-promotion", "immediate", SILENT, 0, "start", ""),
+    ],
+)
+def test_whether_a_node_starts_when_no_copy_is_proven_newer(shell, kind, files, restart, views, waited_seconds, verdict, advice):
+    script = f'forgotten_promotion() {{ {str("before-promotion" in files).lower()}; }}; why_not_start "$@"'
+    reason = shell(script, kind, lines(views), waited_seconds, files=files, RESTART=restart)
+    assert ("wait" if reason else "start") == verdict
+    assert advice in reason
+
+
+@pytest.mark.parametrize(
+    ("views", "verdict"),
+    [(EMPTY, "wait"), (f"{SYNCED}; {SILENT}", "wait"), (f"{SYNCED}; {PRIMARY}", "start"), (f"{STALE}; {OTHER}", "start")],
+)
+def test_whether_a_replica_that_the_sentinels_name_as_primary_waits(shell, views, verdict):
+    script = """majority_of() { echo me; }; named_by_sentinels() { :; }; copy_views() { echo "$VIEWS"; }; await() { :; }
+        yield_to_sentinels"""
+    assert ("wait" if shell(script, VIEWS=lines(views)) else "start") == verdict
+
+
+@pytest.mark.parametrize(
+    ("owners", "verdict"),
+    [
+        ("a:1@2 master 0-99; b:1@2 master 100-16383", "set-aside"),
+        ("a:1@2 master 0-99; me:1@2 master,fail 100-16383", "load"),
+        ("a:1@2 master 0-99; :0@0 master,noaddr 100-16383", "load"),
+        ("a:1@2 master 0-16383", "load"),  # it may have claimed them for keys that it found
+        ("", "load"),
+    ],
+)
+def test_whether_files_without_an_identity_are_loaded(shell, owners, verdict):
+    script = """knows_all_slots() { :; }; is_pin_current() { echo set-aside; false; }
+        ask() { echo "$OWNERS" | sed -E 's/^([^ ]+ [^ ]+)/id \\1 - 0 0 1 connected/'; }; keep_nameless_files"""
+    assert (shell(script, OWNERS=lines(owners)) or "load") == verdict
+
+
+@pytest.mark.parametrize(
+    ("topology", "last_role", "occasion", "stand_in", "verdict"),
+    [
+        ("standalone", "blank", "ordinary", "", "blank"),
+        ("standalone", "primary", "ordinary", "", "saved"),
+        ("replication", "blank", "restored", "", "blank"),
+        ("replication", "replica", "ordinary", "", "saved"),
+        ("replication", "primary", "ordinary", "", "ask"),
+        ("replication", "primary", "ordinary", "a", "stand-in"),
+        ("sentinel", "primary", "ordinary", "", "ask"),
+        ("sentinel", "primary", "restored", "", "saved"),
+        ("cluster", "primary", "ordinary", "", "held"),
+        ("cluster", "primary", "restored", "", "saved"),
+        ("cluster", "replica", "ordinary", "", "saved"),
+    ],
+)
+def test_with_which_role_a_node_starts(shell, tmp_path, topology, last_role, occasion, stand_in, verdict):
+    saved = {"blank": "", "primary": "port 1\n", "replica": "replicaof b 1\n"}[last_role]
+    (tmp_path / "server.conf").write_text(saved)
+    (tmp_path / "nodes.conf").write_text("id me myself,master - 0 0 1 connected 7\n" * (last_role == "primary"))
+    if occasion == "restored":
+        (tmp_path / "restored").touch()
+    script = f"""yield_to_newer_copy() {{ stand_in={stand_in}; }}; yield_to_sentinels() {{ :; }}
+        remember() {{ :; }}; say() {{ :; }}
+        primary_elsewhere() {{ [ "$TOPOLOGY" = standalone ] || echo elsewhere; }}; write_server_conf() {{ :; }}
+        settle_role; echo "$role,$held" """
+    verdicts = {
+        "replicaof 127.0.0.1 1,": "blank",
+        "replicaof a 1,yes": "stand-in",
+        "replicaof elsewhere 1,": "ask",
+        ",yes": "held",
+    }
+    assert (verdicts | {",": "saved", "replicaof b 1,": "saved"})[shell(script, TOPOLOGY=topology)] == verdict
+
+
+@pytest.mark.parametrize(
+    ("declared", "last", "newest", "value"),
+    [
+        ("yes", "", "nothing", "yes"),
+        ("no", "", "nothing", "no"),
+        ("no", "", "log", "yes"),
+        ("no", "", "snapshot", "no"),
+        ("yes", "", "snapshot", "yes"),
+        ("yes", "", "only-snapshot", "no"),
+        ("yes", "no", "log", "no"),
+        ("no", "yes", "snapshot", "yes"),
+        ("no", "yes", "nothing", "yes"),
+        ("yes", "yes", "only-snapshot", "no"),
+    ],
+)
+def test_with_which_form_of_its_data_a_node_starts(shell, declared, last, newest, value):
+    files = {"nothing": "", "log": "log-parts", "snapshot": "log-parts,snapshot", "only-snapshot": "snapshot"}[newest]
+    script = f"""declared_value() {{ echo {declared}; }}; last_append_only() {{ echo {last}; }}; say() {{ :; }}
+        touch -c -d 2001-01-01 appendonlydir/a.1.incr.aof; settle_append_only; echo "$append_only" """
+    assert shell(script, files=files) == value
+
+
+@pytest.mark.parametrize(
+    ("claims", "promotion"),
+    [
+        ("", ""),
+        ("4 0-99 200", "4 0-99 200"),
+        ("3 0-99", ""),
+        ("4", ""),
+        ("4 0-99; 10 0-50", "10 0-50"),
+        ("4 0-99; 10", ""),  # it has lost its slots since then
+    ],
+)
+def test_whether_others_know_a_promotion_after_epoch_3(shell, tmp_path, claims, promotion):
+    nodes = "id me:1 myself,slave old 0 0 3 connected; old b:1 master - 0 0 3 connected 7; x a:1 master - 0 0 1 connected 8; "
+    (tmp_path / "nodes.conf").write_text(lines(nodes))
+    script = """ask() { echo "$CLAIMS" | sed -E 's/^([0-9]+)/id me:1 master - 0 0 \\1 connected/'; }; forgotten_promotion"""
+    assert shell(script, CLAIMS=lines(claims)) == promotion
+
+
+@pytest.mark.parametrize(
+    ("primaries", "replicas", "peer", "state"),
+    [
+        ("me:1", "b:1 a:1", "s2,2,id", "ready"),
+        ("me:1", "a:1", "", "alone"),
+        ("me:1", "b:1", "s2,2,id", "blind"),
+        ("me:1", "a:2", "", "blind"),
+        ("b:1", "a:1", "s2,2,id", "busy"),
+        ("", "", "", "busy"),
+    ],
+)
+def test_whether_a_sentinel_can_vote_for_node_a(shell, primaries, replicas, peer, state):
+    nodes = [("x:1", "master,s_down"), *((node, "master") for node in primaries.split())]
+    nodes += [(node, "slave") for node in replicas.split()] + [("s2:2", "sentinel")] * bool(peer)
+    reply = "0 * 0 own " + "".join(f"ip {node.replace(':', ' port ')} flags {flags} " for node, flags in nodes) + "PONG"
+    script = 'ask() { cat >/dev/null; echo "$REPLY"; }; voter_view s1 0 nobody'
+    assert shell(script, REPLY=reply.replace(" ", "\n"), successor="a").split()[0] == state
+
+
+def ready(sentinel: str, epoch: int = 4, calm_ms: int = 900) -> str:
+    return f"ready {sentinel} {epoch} {calm_ms} id s9,2,id *,0"
+
+
+@pytest.mark.parametrize(
+    ("voters", "quorum", "verdict"),
+    [
+        ([ready("s1"), ready("s2")], 2, "epoch 5"),
+        ([ready("s1", 9), ready("s2", 10), "blind s3"], 2, "epoch 11"),
+        ([ready("s1", 0), ready("s2", 0), "alone s3"], 2, "epoch 1"),
+        ([ready("s1"), ready("s2"), "busy"], 2, "refrain"),
+        ([ready("s1"), "alone s2", "blind s3"], 1, "refrain"),
+        ([ready("s1"), ready("s2")], 3, "refrain"),
+        ([], 2, "refrain"),
+    ],
+)
+def test_whether_a_node_asks_for_votes(shell, voters, quorum, verdict):
+    script = 'win_epoch() { echo "epoch $epoch"; exit; }; lead_failover || echo refrain'
+    assert shell(script, voters="\n".join(voters), QUORUM=quorum, successor="a") == verdict
+
+
+@pytest.mark.parametrize(
+    ("votes", "quorum", "verdict"),
+    [
+        ([ready("s1", calm_ms=1200), ready("s2", calm_ms=900)], 2, "won 10900"),
+        ([ready("s1"), ready("s2"), ready("s3", calm_ms=-5)], 3, "won 9995"),
+        ([ready("s1"), ready("s2")], 3, "lost"),
+        ([ready("s1")], 1, "lost"),
+        ([], 2, "lost"),
+        ([ready("s1"), ready("s2"), "busy"], 2, "busy"),
+    ],
+)
+def test_whether_votes_that_were_asked_for_at_10000_ms_give_a_mandate(shell, votes, quorum, verdict):
+    script = 'now_ms() { echo 10000; }; each_voter() { echo "$VOTES"; }; win_epoch && echo "won $mandate_ms" || echo "$voters"'
+    assert shell(script, VOTES="\n".join(votes), QUORUM=quorum, voters="lost") == verdict
