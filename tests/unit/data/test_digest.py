@@ -233,6 +233,31 @@ def test_answers_of_another_version_or_release_prove_no_damage(stored):
     assert (found.equal, found.left_out_values) == (True, 2)
 
 
+SERIES = {"opaque": 1, "answers": {NEVER: Part(1, 1)}, "modules": frozenset({"timeseries 11202"})}
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "is_certain"),
+    [
+        pytest.param({}, {}, True, id="plain keys"),
+        pytest.param({"changes": 1}, {}, False, id="written during the reading"),
+        pytest.param({"opaque": 1, "has_unowned": True}, {"definition": 2}, True, id="definitions 2 and 3"),
+        pytest.param({"definition": 1, "opaque": 1}, {"opaque": 1}, True, id="definition 1"),
+        pytest.param({"definition": 1, "opaque": 1}, {}, False, id="definition 1 took an array for opaque"),
+        pytest.param({"definition": 1}, {"has_unowned": True}, False, id="definition 1 hashed the clock"),
+        pytest.param(SERIES, SERIES, True, id="the same module"),
+        pytest.param(SERIES, SERIES | {"modules": frozenset({"timeseries 80800"})}, False, id="another version of it"),
+        pytest.param(SERIES, {}, True, id="the module's keys are missing"),
+        pytest.param(SERIES, {"definition": 2, "opaque": 1}, False, id="definition 2 asked no module"),
+    ],
+)
+def test_when_a_difference_is_certain(first, second, is_certain):
+    left = replace(digest(never=1), **first)
+    right = replace(digest(never=2), **second)
+    assert compare(left, right).certain is is_certain
+    assert compare(right, left).certain is is_certain
+
+
 def test_counters_tell_writes_expiry_and_a_reset() -> None:
     before = {
         "rdb_changes_since_last_save": "5",
