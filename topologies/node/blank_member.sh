@@ -23,7 +23,7 @@ waiting_replicas() {
 # replace_predecessor NODES ID WAITED_SECONDS: has the best replica of that primary promoted, if one has been in sync since its start.
 replace_predecessor() {
     local successor
-    successor=$(first_in "$(copy_views "$(printf '%s\n' "$1" | replicas_of "$2")")" ^synced) || return
+    successor=$(first_copy "$(copy_views "$(printf '%s\n' "$1" | replicas_of "$2")")" synced) || return
     [ "$3" -gt 0 ] || say "$successor holds the data of the primary that had this address, and is asked to take over"
     take_over_unelected "$successor" "$3" || change "$successor" "$PORT" follows_me 'CLUSTER FAILOVER FORCE'
 }

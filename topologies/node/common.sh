@@ -1,5 +1,8 @@
 # Shared by the scripts of a node (docs/decisions/node-supervisor.md).
 # No password ever becomes an argument: clients read it from their environment.
+#
+# A function named decide_… reads only its arguments and the settings in capitals, and prints "VERDICT: REASON".
+# Its caller acts on ${decision%%: *}, which is the verdict, and logs ${decision#*: }, which is the reason.
 DATA=/data
 RUN=/tmp/node # markers of one run: /tmp is empty when a container starts
 
@@ -51,10 +54,12 @@ await() {
     done
 }
 
-# send HOST PORT OPTION…: `reply_seconds` at most, by default 2. Not with the client's own -t: redis-cli 7.0 does not know it.
+# send USER HOST PORT OPTION…: waits 2 s at most. Not with the client's own -t: redis-cli 7.0 does not know it.
+# `reply_seconds=1 COMMAND` sets another timeout for all requests of that command, like a variable of the environment.
 send() {
-    local host="$1" port="$2"
-    shift 2
+    local user="$1" host="$2" port="$3" password=''
+    shift 3
+    IFS= read -r password < "$shared/$user.password"
     REDISCLI_AUTH=$password VALKEYCLI_AUTH=$password timeout "${reply_seconds:-2}" "$client" --no-auth-warning --user "$user" -h "$host" -p "$port" "$@" 2>/dev/null
 }
 
@@ -63,24 +68,24 @@ send() {
 # While TLS is being switched off, some nodes no longer offer it, so plaintext is tried next.
 # A command that timed out may have arrived, so it is not sent again. The `timeout` of busybox ends with 143, others with 124.
 ask() {
-    local user="$1" to="$2" at="$3" password=''
+    local user="$1" to="$2" at="$3"
     shift 3
     case $to in
         127.0.0.1) ;;
         *:*) at=$((${to#*:} - ${TLS_PORT_OFFSET:-1})) to=${to%:*} ;;
         *) [ -z "${PORT_BASE:-}" ] || at=$((PORT_BASE + ${to##*.})) ;;
     esac
-    IFS= read -r password < "$shared/$user.password"
     if [ -n "${TLS:-}" ]; then
-        send "$to" $((at + ${TLS_PORT_OFFSET:-1})) --tls --cacert "$shared/ca.crt" "$@"
+        send "$user" "$to" $((at + ${TLS_PORT_OFFSET:-1})) --tls --cacert "$shared/ca.crt" "$@"
         case $?,$TLS_MODE in 0,* | 124,* | 143,* | *,required) return 0 ;; esac
     fi
-    send "$to" "$at" "$@"
+    send "$user" "$to" "$at" "$@"
     return 0
 }
 me() { ask admin 127.0.0.1 "$PORT" "$@"; }
 
 # change NODE PORT CHECK COMMAND…: sends the commands to another node if `CHECK NODE` holds. True if it took them without an error.
+# CHECK is a function, and may have arguments of its own, as in "is_synced $history $offset".
 #
 # This script may be frozen at any point, and wake when NODE has become the primary. So the commands travel on a connection that was
 # open before the check, and with --pipe the client never opens another one. Every promotion under Sentinel closes that connection.
@@ -92,13 +97,19 @@ change() {
     opened_ms=$(now_ms)
     {
         echo "CLIENT SETNAME change:$NODE:$opened_ms"
-        await_connection && checked_ms=$(now_ms) && "$check" "$target" >&2 && is_fresh "$checked_ms" && printf '%s\n' "$@"
+        await_connection "$target" "$target_port" "$opened_ms" || return
+        checked_ms=$(now_ms)
+        if $check "$target" >&2 && is_fresh "$checked_ms"; then
+            printf '%s\n' "$@"
+        fi
     } | reply_seconds=4 ask admin "$target" "$target_port" --pipe | grep -q "^errors: 0, replies: $(($# + 1))\$"
 }
 
 is_fresh() { [ $(($(now_ms) - $1)) -lt "$CHECK_MS" ]; }
 
+# await_connection NODE PORT OPENED_MS: true when that node lists the connection that `change` opened then.
 await_connection() {
+    local target="$1" target_port="$2" opened_ms="$3"
     while is_fresh "$opened_ms"; do
         case $(ask admin "$target" "$target_port" CLIENT LIST TYPE normal) in
             *" name=change:$NODE:$opened_ms "*) return 0 ;;
@@ -116,6 +127,15 @@ has_flag() {
         case $list in *",$flag,"*) return 0 ;; esac
     done
     return 1
+}
+
+# is_among WORD WORDS
+is_among() { case " $2 " in *" $1 "*) ;; *) return 1 ;; esac; }
+
+count_words() {
+    # shellcheck disable=SC2086 # one argument for each word
+    set -- $1
+    echo $#
 }
 
 # how_many LINES: counts the lines that are not empty.

@@ -16,7 +16,7 @@ end_earlier_loops() {
     # shellcheck disable=SC2086 # one argument for each process
     kill $loops 2>/dev/null
     echo finished > "$RUN/complete_start"
-    remember server held continues role append_only
+    remember server held continues
 }
 
 is_settled() {

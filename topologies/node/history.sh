@@ -45,12 +45,17 @@ reach_of() {
     echo $((offset + $2 - bytes))
 }
 
+# Prints the history of the last sample, or nothing if the volume has no record.
+latest_history() {
+    # shellcheck disable=SC2010 # the names are ids
+    ls -t "$HISTORIES" 2>/dev/null | grep -vF . | head -n 1
+}
+
 # The history in which the server was sampled after its log was last replaced, by a full sync or a rewrite. False if it was not.
 # A copy that somebody has put there may have old dates, but not so its folder's change time.
 history_of_log() {
     local latest
-    # shellcheck disable=SC2010 # the names are ids
-    latest=$(ls -t "$HISTORIES" 2>/dev/null | grep -vF . | head -n 1)
+    latest=$(latest_history)
     [ -n "$latest" ] && [ -e "$DATA/$MANIFEST" ] && [ "$HISTORIES/$latest" -nt "$DATA/$MANIFEST" ] || return
     [ "$(stat -c %Z "$DATA/appendonlydir")" -le $(($(stat -c %Y "$HISTORIES/$latest") + 1)) ] && echo "$latest"
 }

@@ -22,8 +22,6 @@ note_link() {
     esac
 }
 
-is_among() { case " $2 " in *" $1 "*) ;; *) return 1 ;; esac; }
-
 # For each sample.
 tend_links() {
     local peer

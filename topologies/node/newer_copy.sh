@@ -1,241 +1,437 @@
 # A replica dials an address and copies whatever answers there. So no server starts here while a replica of this address has newer data
 # than this node's files. That replica is promoted first (docs/decisions/who-may-be-primary.md).
+# Begin to read at `yield_to_newer_copy`. Above it are its facts, then its decisions, then its actions.
+. "$scripts/copies.sh"
+. "$scripts/stand_in.sh"
 . "$scripts/blank_member.sh"
 START_ANYWAY=$DATA/start-anyway
 PING_BYTES=64   # what the replication stream may carry without a write between two samples
 HELLO_BYTES=256 # the same for each sentinel
 
-# copy_view PEER: "STATE PEER OFFSET HISTORY keys|empty". The state is `silent`, `primary`, or `other` if it follows another node.
-# One that follows this address or nobody is `synced`, or `stale` if it has not been in sync since its start.
-copy_view() {
-    ask admin "$1" "$PORT" INFO persistence replication keyspace | tr -d '\r' | {
-        local name value state=silent offset=0 history=- content=empty
-        while IFS=: read -r name value; do
-            case $state,$name:$value in
-                *,role:master) state=primary ;;
-                *,master_host:"$ADDRESS") state=synced ;;
-                *,master_host:127.0.0.1 | synced,master_link_down_since_seconds:-1) state=stale ;;
-                *,master_host:*) state=other ;;
-                *,slave_repl_offset:*) offset=$value ;;
-                *,master_replid:*) history=$value ;;
-                *,loading:1 | *,db[0-9]*) content=keys ;;
-            esac
-        done
-        echo "$state $1 $offset $history $content"
-    }
+# Facts
+
+# Prints what is on the volume, as a list for `has_flag`. The decisions call it FILES.
+#   appendonly=yes|no    The server ran with that setting last.
+#   manifest, log-parts  The append-only file has its manifest, and at least one of its parts.
+#   snapshot             There is a dump.rdb.
+#   nodes.conf           The node knows who it is in a cluster.
+#   fenced               A restore has not ended.
+#   persistent           The spec keeps data on disk.
+describe_files() {
+    local files part
+    files=appendonly=$(last_append_only)
+    if [ -e "$DATA/$MANIFEST" ]; then files=$files,manifest; fi
+    for part in "$DATA"/appendonlydir/*.aof; do
+        if [ -e "$part" ]; then files=$files,log-parts; fi
+        break
+    done
+    if [ -e "$DATA/dump.rdb" ]; then files=$files,snapshot; fi
+    if [ -s "$DATA/nodes.conf" ]; then files=$files,nodes.conf; fi
+    if [ -e "$DATA/fenced" ]; then files=$files,fenced; fi
+    if [ "$(declared_persistence)" = yes ]; then files=$files,persistent; fi
+    echo "$files"
 }
 
-# copy_views PEERS: the most advanced first.
-copy_views() {
-    local peer
-    { for peer in $1; do copy_view "$peer" & done; wait; } | sort -k 3,3nr -k 2,2
-}
-
-# first_in VIEWS PATTERN: the address in the first view that matches. False if there is none.
-first_in() { printf '%s\n' "$1" | grep -E "$2" | head -n 1 | cut -d ' ' -f 2 | grep .; }
-
-# replicas_of ID: their addresses, by the CLUSTER NODES on standard input. An empty address becomes "none".
-replicas_of() { sed -nE "s/^[^ ]+ ([^:]*):[^ ]* [^ ]+ $1 .*/\1/p" | sed 's/^$/none/'; }
-
-# A cluster moves replicas between shards. Addresses that the stack does not have may belong to strangers.
-possible_followers() {
-    local peer id
-    id=$(grep -s myself "$DATA/nodes.conf" | cut -d ' ' -f 1)
-    for peer in $SHARD_PEERS $([ -z "$id" ] || replicas_of "$id" < "$DATA/nodes.conf"); do
-        case " $PEERS " in *" $peer "*) echo "$peer" ;; esac
-    done | sort -u
-}
-
-# True when this node wrote an append-only file whose manifest is gone. A server then starts empty, and writes over the parts that are left.
-# A running restore removes the manifest on purpose.
-has_lost_its_log() { [ "$(last_append_only)" = yes ] && [ ! -e "$DATA/$MANIFEST" ] && [ ! -e "$DATA/fenced" ]; }
-
-# True when a crash costs this node writes that its replicas have, or the spec asks it to wait for the failover in any case.
-may_be_behind() {
-    [ "$RESTART" = after-failover ] || has_lost_its_log || { [ "$RESTART" = never ] && [ "$(last_append_only)" != yes ]; }
-}
-
-# What this node would serve: its `log`, a `snapshot`, `nothing`, or files that a restore is `replacing`. In a cluster also `nameless` files
-# without nodes.conf, and those of a `replica`, which may be from before its promotion. Empty if it cannot serve a full sync.
-kind_of_files() {
-    if [ -e "$DATA/fenced" ]; then
-        ! was_primary || echo replacing
-    elif ! was_primary; then
-        [ "$TOPOLOGY" = cluster ] || return 0
-        if [ -s "$DATA/nodes.conf" ]; then echo replica; elif has_files "$DATA"; then echo nameless; fi
-    elif has_lost_its_log || ! has_files "$DATA"; then
-        echo nothing
-    elif [ "$(last_append_only)" != no ] && [ -e "$DATA/$MANIFEST" ]; then
-        echo log
+# recorded_position HISTORY: prints what the volume has recorded of that replication id (history.sh).
+#   none                  It has no record of any history.
+#   unseen                It has records, but none of this history.
+#   damaged               The record is not whole.
+#   latest BYTES OFFSET   The size of the log and the offset at the last sample, which was taken in this history.
+#   earlier BYTES OFFSET  The same for a history that another one has followed.
+recorded_position() {
+    local history="$1" latest bytes offset last_word
+    latest=$(latest_history)
+    if [ -z "$latest" ]; then
+        echo none
+    elif [ ! -e "$HISTORIES/$history" ]; then
+        echo unseen
+    elif ! read -r bytes _ offset last_word < "$HISTORIES/$history" || [ -z "$last_word" ]; then
+        echo damaged
+    elif [ "$history" = "$latest" ]; then
+        echo "latest $bytes $offset"
     else
-        echo snapshot
+        echo "earlier $bytes $offset"
     fi
 }
 
-# is_beyond_files KIND OFFSET HISTORY: true if the records on this volume (history.sh) show that a replica at that position has all that
-# the files have, and in the case of a log more. A history that the volume has never seen is a later one.
-is_beyond_files() {
-    local latest bytes offset noise grown
-    # shellcheck disable=SC2010 # the names are ids
-    latest=$(ls -t "$HISTORIES" 2>/dev/null | grep -vF . | head -n 1)
-    [ -n "$latest" ] || return
-    [ -e "$HISTORIES/$3" ] || return 0
-    read -r bytes _ offset noise < "$HISTORIES/$3" && [ -n "$noise" ] || return
-    if [ "$1" = snapshot ] || [ "$bytes" -eq 0 ]; then # no log was written, whatever server.conf says
-        [ "$3" = "$latest" ] && [ "$2" -ge "$offset" ]
-        return
+# True when the others name another node as the primary of this node's data.
+is_replaced() {
+    if [ "$TOPOLOGY" = cluster ]; then
+        slots_taken_over
+    else
+        [ -n "$(primary_elsewhere)" ]
     fi
-    grown=$(($(log_bytes "$DATA") - bytes))
-    [ "$grown" -ge 0 ] || [ "$3" = "$latest" ] || return # the log was rewritten in a later history
-    # Since the last sample, WAIT and PUBLISH may have added as much to the stream as the writes did.
-    # shellcheck disable=SC2086 # one line for each sentinel
-    [ "$2" -gt $((offset + grown + (grown > 0 ? grown : 0) + PING_BYTES + HELLO_BYTES * $(how_many "$(printf '%s\n' $SENTINELS)"))) ]
 }
 
-# newer_replica KIND VIEWS: the most advanced replica that is known to be newer than the files.
-newer_replica() {
-    local state peer offset history content
-    printf '%s\n' "$2" | while read -r state peer offset history content; do
-        case $state,$1,$content in
-            synced,log,* | synced,snapshot,*) is_beyond_files "$1" "$offset" "$history" || continue ;;
-            synced,nothing,keys | synced,nameless,keys | synced,replica,keys) ;;
-            *) continue ;;
-        esac
-        echo "$peer" && break
+# has_all_siblings NODE: true if every replica of its primary answers and still follows this address, so that none was elected unseen.
+has_all_siblings() {
+    local node="$1" nodes primary_id siblings
+    nodes=$(ask admin "$node" "$PORT" CLUSTER NODES)
+    primary_id=$(printf '%s\n' "$nodes" | grep myself,slave | cut -d ' ' -f 4)
+    [ -n "$primary_id" ] || return 1
+    siblings=$(printf '%s\n' "$nodes" | replicas_of "$primary_id")
+    ! has_copy "$(copy_views "$siblings")" 'silent primary other'
+}
+
+# Prints "ADDRESS FLAGS SLOTS" for each owner of slots, as told by the first peer that knows an owner for all of them.
+slot_owners() {
+    local peer
+    for peer in $SHARD_PEERS $PEERS; do
+        knows_all_slots "$peer" || continue
+        if ask admin "$peer" "$PORT" CLUSTER NODES | cut -d ' ' -f 2,3,9- | grep -E '^[^ ]+ [^ ]+ [0-9]'; then
+            return 0
+        fi
     done
 }
 
-# why_not_start KIND VIEWS WAITED_SECONDS: what a start may destroy although no replica is known to be newer. False if there is nothing.
-why_not_start() {
-    local peer holders='^synced .* keys$'
-    case $1 in
-        nothing | nameless) holders='^(synced|stale) .* keys$' ;;
-        log | replacing) may_be_behind || return ;;
-        replica) holders='^stale .* keys$' && first_in "$2" "$holders" >/dev/null && forgotten_promotion >/dev/null || return ;;
+# Decisions
+
+# has_lost_its_log FILES: true when the node wrote an append-only file whose manifest is gone. A server then starts empty, and writes
+# over the parts that are left. A restore removes the manifest on purpose.
+has_lost_its_log() {
+    local files="$1"
+    has_flag "$files" appendonly=yes && ! has_flag "$files" manifest fenced
+}
+
+# may_be_behind FILES: true when a crash costs this node writes that its replicas have, or the spec asks it to wait for the failover.
+may_be_behind() {
+    local files="$1"
+    if has_lost_its_log "$files"; then
+        return 0
+    fi
+    case $RESTART in
+        after-failover) return 0 ;;
+        never) ! has_flag "$files" appendonly=yes ;;
+        *) return 1 ;;
     esac
-    if peer=$(first_in "$2" "$holders"); then
-        still_holds "$peer"
-    elif peer=$(first_in "$2" ^silent) && case $1 in
-        nothing) [ "$(declared_persistence)" = yes ] ;;
-        nameless) [ "$3" -lt "$FAILOVER_BOUND_SECONDS" ] ;;
-        *) false ;;
-    esac; then
-        echo "this node has lost its files, and $peer, which may hold the data, does not answer: start it (\`redis-topologies up --stack $STACK\`)"
-    elif has_lost_its_log && ls "$DATA"/appendonlydir/*.aof >/dev/null 2>&1; then
-        echo "the manifest of the append-only file is gone, and a server would write over the rest: put it back, or restore a backup"
+}
+
+# decide_kind_of_files LAST_ROLE FILES: what a server would serve here. The other decisions call that KIND.
+decide_kind_of_files() {
+    local last_role="$1" files="$2"
+    if [ "$last_role" = primary ]; then
+        decide_kind_of_primary "$files"
+    elif [ "$TOPOLOGY" != cluster ] || has_flag "$files" fenced; then
+        echo "harmless: it does not start as a primary"
+    elif has_flag "$files" nodes.conf; then
+        echo "replica: it was not a primary, but its files may be from before a promotion"
+    elif has_flag "$files" manifest snapshot; then
+        echo "nameless: it has data files, but no nodes.conf"
     else
-        return 1
+        echo "harmless: it is blank, and withholds copies"
     fi
 }
 
-still_holds() {
-    local command=switchover
-    [ "$TOPOLOGY" != cluster ] || command=repair
-    echo "$1 still holds data: promote it, and give up what only this node has (\`redis-topologies $command --stack $STACK --accept-loss\`)"
+decide_kind_of_primary() {
+    local files="$1"
+    if has_flag "$files" fenced; then
+        echo "replacing: it was primary, and a restore is replacing its files"
+    elif has_lost_its_log "$files"; then
+        echo "nothing: it was primary, and has lost its append-only file"
+    elif ! has_flag "$files" manifest snapshot; then
+        echo "nothing: it was primary, and has no data files"
+    elif has_flag "$files" manifest && ! has_flag "$files" appendonly=no; then
+        echo "log: it was primary, and has an append-only file"
+    else
+        echo "snapshot: it was primary, and has a snapshot"
+    fi
 }
 
-is_replaced() { if [ "$TOPOLOGY" = cluster ]; then slots_taken_over; else [ -n "$(primary_elsewhere)" ]; fi; }
+# decide_by_state KIND STATE CONTENT: whether a copy (copies.sh) is `newer` than the files, or that is `unproven`.
+# `compare` leaves the verdict to `decide_by_position`.
+decide_by_state() {
+    local kind="$1" state="$2" content="$3"
+    if [ "$state" = silent ]; then
+        echo "unproven: it does not answer"
+    elif [ "$state" = stale ]; then
+        echo "unproven: it has not been in sync since its start"
+    elif [ "$state" != synced ]; then
+        echo "unproven: it does not follow this node"
+    elif is_among "$kind" 'log snapshot'; then
+        echo "compare: both have a position"
+    elif [ "$kind" = replacing ]; then
+        echo "unproven: the files of a restore have no position"
+    elif [ "$content" = keys ]; then
+        echo "newer: it has keys, and this node has no files of a primary"
+    else
+        echo "unproven: it has no keys"
+    fi
+}
 
-# True if every replica of the primary of that node answers and still follows this address, so that none was elected unseen.
-has_all_siblings() {
-    local nodes primary views
-    nodes=$(ask admin "$1" "$PORT" CLUSTER NODES)
-    primary=$(printf '%s\n' "$nodes" | grep myself,slave | cut -d ' ' -f 4)
-    [ -n "$primary" ] || return
-    views=$(copy_views "$(printf '%s\n' "$nodes" | replicas_of "$primary")")
-    ! first_in "$views" '^(silent|primary|other)' >/dev/null
+# decide_by_position KIND REPLICA_OFFSET LOG_BYTES RECORD…: whether a replica in sync is `newer` than the files, or that is `unproven`.
+# RECORD… are the words of `recorded_position` for the replica's history.
+decide_by_position() {
+    local kind="$1" replica_offset="$2" log_bytes="$3" record="$4" recorded_bytes="${5:-}" recorded_offset="${6:-}"
+    if [ "$record" = none ]; then
+        echo "unproven: the volume has no record of its own position"
+    elif [ "$record" = damaged ]; then
+        echo "unproven: the volume's record of that history is damaged"
+    elif [ "$record" = unseen ]; then
+        echo "newer: the volume has never seen its history, which is therefore a later one"
+    elif [ "$kind" = snapshot ] || [ "$recorded_bytes" -eq 0 ]; then # no log was written, whatever server.conf says
+        decide_against_snapshot "$replica_offset" "$record" "$recorded_offset"
+    else
+        decide_against_log "$replica_offset" "$record" "$recorded_offset" $((log_bytes - recorded_bytes))
+    fi
+}
+
+# A snapshot has at most what the server had at its last sample. A replica that has reached that offset has all of it.
+decide_against_snapshot() {
+    local replica_offset="$1" record="$2" recorded_offset="$3"
+    if [ "$record" != latest ]; then
+        echo "unproven: its history is earlier than that of the snapshot"
+    elif [ "$replica_offset" -ge "$recorded_offset" ]; then
+        echo "newer: its offset $replica_offset has reached $recorded_offset, the most that the snapshot can have"
+    else
+        echo "unproven: its offset $replica_offset is below $recorded_offset, which the snapshot may have"
+    fi
+}
+
+# A log holds no offset. Its end is the offset of the last sample, plus what the log has grown by since then.
+# A replica is newer only if it is further beyond that end than messages which are no writes can explain.
+decide_against_log() {
+    local replica_offset="$1" record="$2" recorded_offset="$3" grown_bytes="$4" log_end margin
+    if [ "$grown_bytes" -lt 0 ] && [ "$record" != latest ]; then
+        echo "unproven: the log was rewritten in a later history"
+        return
+    fi
+    log_end=$((recorded_offset + grown_bytes))
+    margin=$((PING_BYTES + HELLO_BYTES * $(count_words "$SENTINELS")))
+    if [ "$grown_bytes" -gt 0 ]; then # WAIT and PUBLISH may have added as much to the stream as the writes did
+        margin=$((margin + grown_bytes))
+    fi
+    if [ "$replica_offset" -gt $((log_end + margin)) ]; then
+        echo "newer: its offset $replica_offset is more than $margin bytes beyond the end of the log at $log_end"
+    else
+        echo "unproven: its offset $replica_offset is at most $margin bytes beyond the end of the log at $log_end"
+    fi
+}
+
+# decide_start KIND FILES VIEWS WAITED_SECONDS: `start` or `wait`, when no copy is proven to be newer. A start may still destroy data.
+# The reason for `wait` tells a person what to do.
+decide_start() {
+    local kind="$1" files="$2" views="$3" waited="$4" holder silent_peer
+    if is_among "$kind" 'log replacing' && ! may_be_behind "$files"; then
+        echo "start: no replica is proven to be newer, and it need not wait for a failover"
+    elif [ "$kind" = replica ] && ! has_flag "$files" before-promotion; then
+        echo "start: no replica is proven to be newer, and none has keys from a later promotion"
+    elif holder=$(first_holder "$kind" "$views"); then
+        echo "wait: $(advise_promotion "$holder")"
+    elif silent_peer=$(first_copy "$views" silent) && awaits_silent_peers "$kind" "$files" "$waited"; then
+        echo "wait: this node has lost its files, and $silent_peer, which may hold the data, does not answer:" \
+            "start it (\`redis-topologies up --stack $STACK\`)"
+    elif [ "$kind" != replica ] && has_lost_its_log "$files" && has_flag "$files" log-parts; then
+        echo "wait: the manifest of the append-only file is gone, and a server would write over the rest: put it back, or restore a backup"
+    else
+        echo "start: no replica that answers has keys which may be newer"
+    fi
+}
+
+# first_holder KIND VIEWS: prints the most advanced node whose keys may be newer than such files. False if there is none.
+first_holder() {
+    local kind="$1" views="$2"
+    case $kind in
+        nothing | nameless) first_copy "$views" 'synced stale' keys ;;
+        replica) first_copy "$views" stale keys ;;
+        *) first_copy "$views" synced keys ;;
+    esac
+}
+
+# awaits_silent_peers KIND FILES WAITED_SECONDS: true when a node that does not answer may have the only copy of the data.
+awaits_silent_peers() {
+    local kind="$1" files="$2" waited="$3"
+    case $kind in
+        nothing) has_flag "$files" persistent ;;
+        nameless) [ "$waited" -lt "$FAILOVER_BOUND_SECONDS" ] ;;
+        *) return 1 ;;
+    esac
+}
+
+advise_promotion() {
+    local holder="$1" command=switchover
+    if [ "$TOPOLOGY" = cluster ]; then
+        command=repair
+    fi
+    echo "$holder still holds data: promote it, and give up what only this node has" \
+        "(\`redis-topologies $command --stack $STACK --accept-loss\`)"
+}
+
+# decide_as_named_primary VIEWS: `start` or `wait`, for a node that would start as a replica although the sentinels name it as primary.
+decide_as_named_primary() {
+    local views="$1"
+    if has_copy "$views" primary; then
+        echo "start: another node is primary already"
+    elif has_copy "$views" synced; then
+        echo "wait: a replica in sync can take over"
+    else
+        echo "start: no replica could take over"
+    fi
+}
+
+# decide_on_nameless_files OWNERS: `load` or `set-aside`, by `slot_owners`. A server that has keys and no nodes.conf claims their slots
+# as a cluster of its own. That is of use only while no other node serves them.
+decide_on_nameless_files() {
+    local owners="$1"
+    if [ "$(how_many "$owners")" -le 1 ]; then
+        echo "load: no peer knows a cluster that serves all slots"
+    elif printf '%s\n' "$owners" | grep -qE "^$ADDRESS:|noaddr"; then
+        echo "load: some slots belong to this address, or to a node without one"
+    else
+        echo "set-aside: other nodes serve all slots"
+    fi
+}
+
+# Actions
+
+# judge_copies KIND VIEWS: prints "VERDICT PEER: REASON" for each copy, in the order of the views.
+judge_copies() {
+    local kind="$1" views="$2" state peer offset history content decision
+    [ -n "$views" ] || return 0
+    printf '%s\n' "$views" | while read -r state peer offset history content; do
+        decision=$(decide_by_state "$kind" "$state" "$content")
+        if [ "${decision%%: *}" = compare ]; then
+            # shellcheck disable=SC2046 # one argument for each word of the record
+            decision=$(decide_by_position "$kind" "$offset" "$(log_bytes "$DATA")" $(recorded_position "$history"))
+        fi
+        echo "${decision%%: *} $peer: ${decision#*: }"
+    done
+}
+
+# newest_copy JUDGEMENTS: prints the most advanced replica that is proven to be newer, or nothing.
+newest_copy() {
+    local judgements="$1" verdict peer
+    printf '%s\n' "$judgements" | while read -r verdict peer _; do
+        if [ "$verdict" = newer ]; then
+            echo "${peer%:}"
+            break
+        fi
+    done
+}
+
+say_judgements() {
+    local judgements="$1" verdict peer reason
+    printf '%s\n' "$judgements" | while read -r verdict peer reason; do
+        case $verdict in
+            newer) say "the copy on ${peer%:} is newer than this node's files, because $reason" ;;
+            unproven) say "the copy on ${peer%:} is not proven to be newer than this node's files, because $reason" ;;
+        esac
+    done
+}
+
+# judge_start KIND VIEWS SUCCESSOR WAITED_SECONDS: prints `start` or `wait`, and the reason.
+# The files are looked at in each round, because a person may put them back meanwhile.
+judge_start() {
+    local kind="$1" views="$2" successor="$3" waited="$4" files
+    if [ -n "$successor" ]; then
+        echo "wait: $(advise_promotion "$successor")"
+        return
+    fi
+    files=$(describe_files)
+    if [ "$kind" = replica ] && has_copy "$views" stale keys && forgotten_promotion >/dev/null; then
+        files=$files,before-promotion
+    fi
+    decide_start "$kind" "$files" "$views" "$waited"
 }
 
 # take_over_unelected SUCCESSOR WAITED_SECONDS: a cluster that has lost half of its primaries elects nobody.
 take_over_unelected() {
-    [ "$2" -ge "$FAILOVER_BOUND_SECONDS" ] || return
-    change "$1" "$PORT" has_all_siblings 'CLUSTER FAILOVER TAKEOVER' && say "$1 was not elected in $2 s, and takes over without votes"
+    local successor="$1" waited="$2"
+    [ "$waited" -ge "$FAILOVER_BOUND_SECONDS" ] || return 1
+    change "$successor" "$PORT" has_all_siblings 'CLUSTER FAILOVER TAKEOVER' || return 1
+    say "$successor was not elected in $waited s, and takes over without votes"
 }
 
-# promote_stand_in SUCCESSOR VIEWS: plain replication has no failover. The others are repointed first, so that a start which is interrupted
-# finds the same successor again. Sets `stand_in`.
-promote_stand_in() {
-    local peer
-    ! first_in "$2" ^primary >/dev/null || return
-    for peer in $PEERS; do [ "$peer" = "$1" ] || repoint "$peer" "$1" follows_me; done
-    promote "$1" follows_me && stand_in=$1
-}
-
-# Returns when a server may start: another node has taken over, or no copy is at risk, or a person has given it up.
-# A primary that may be behind waits in any case for as long as a failover takes, because its replicas may be slow to answer.
-yield_to_newer_copy() {
-    local kind began waited=0 patience=0 views successor reason said=''
-    kind=$(kind_of_files)
-    [ -z "$SHARD_PEERS" ] || ! was_primary || ! may_be_behind || patience=$FAILOVER_BOUND_SECONDS
+# await_safe_start KIND LEAST_SECONDS: returns when no copy is at risk and that time has passed, when another node has taken over, or
+# when a person has given the data up. Sets `stand_in` (role.sh).
+await_safe_start() {
+    local kind="$1" least_seconds="$2" began waited=0 views judgements successor decision has_said_why='' said_advice=''
     began=$(seconds)
-    while [ -n "$kind" ] && [ ! -e "$START_ANYWAY" ]; do
+    until [ -e "$START_ANYWAY" ]; do
         views=$(copy_views "$(possible_followers)")
-        successor=$(newer_replica "$kind" "$views")
-        if [ -n "$successor" ]; then reason=$(still_holds "$successor"); else reason=$(why_not_start "$kind" "$views" "$waited"); fi
-        [ -n "$reason" ] || [ "$waited" -lt "$patience" ] || break
-        ! is_replaced || { say "another node took over after $waited s" && break; }
-        [ -n "$said" ] || { said=- && say "this node's files may be older than the data of ${successor:-its replicas}: waiting for a successor"; }
-        case $TOPOLOGY,$successor in
-            cluster,?*) take_over_unelected "$successor" "$waited" ;;
-            replication,?*) promote_stand_in "$successor" "$views" && continue ;;
-        esac
-        if [ "$waited" -ge $((2 * FAILOVER_BOUND_SECONDS + PEERS_SECONDS)) ] && [ "$said" != "$reason" ]; then
-            said=$reason
-            say "no failover after $waited s, and $reason; or create $START_ANYWAY to give that data up"
+        judgements=$(judge_copies "$kind" "$views")
+        successor=$(newest_copy "$judgements")
+        decision=$(judge_start "$kind" "$views" "$successor" "$waited")
+
+        if [ "${decision%%: *}" = start ] && [ "$waited" -ge "$least_seconds" ]; then
+            say_judgements "$judgements"
+            say "the server may start, because ${decision#*: }"
+            return
+        fi
+        if is_replaced; then
+            say "another node took over after $waited s"
+            return
+        fi
+        if [ -z "$has_said_why" ]; then
+            has_said_why=yes
+            say_judgements "$judgements"
+            say "this node's files may be older than the data of ${successor:-its replicas}: waiting for a successor"
+        fi
+
+        # Under Sentinel, the sentinels promote the successor.
+        if [ -n "$successor" ] && [ "$TOPOLOGY" = cluster ]; then
+            take_over_unelected "$successor" "$waited"
+        elif [ -n "$successor" ] && [ "$TOPOLOGY" = replication ] && promote_stand_in "$successor" "$views"; then
+            # shellcheck disable=SC2034 # `settle_role` reads it
+            stand_in=$successor
+            continue
+        fi
+
+        # `status` looks for the end of this line, which must stay the last one of the log.
+        if [ "$waited" -ge $((2 * FAILOVER_BOUND_SECONDS + PEERS_SECONDS)) ] && [ "$decision" != "$said_advice" ]; then
+            said_advice=$decision
+            say "no failover after $waited s, and ${decision#*: }; or create $START_ANYWAY to give that data up"
         fi
         sleep 0.5
         waited=$(($(seconds) - began))
     done
+    say "the server may start, because somebody has created $START_ANYWAY"
+}
+
+# Moves the data files to the kept files if other nodes serve their slots, so that the server starts blank.
+keep_nameless_files() {
+    local decision
+    decision=$(decide_on_nameless_files "$(slot_owners)")
+    if [ "${decision%%: *}" = load ]; then
+        say "the data files are loaded although nodes.conf is missing, because ${decision#*: }"
+    elif is_pin_current && keep_pinned_files; then
+        rm -rf "$DATA/appendonlydir" "$DATA/dump.rdb"
+        say "the data files are not loaded, because nodes.conf is missing and ${decision#*: }"
+    fi
+}
+
+# yield_to_newer_copy LAST_ROLE: returns when a server may start on this volume.
+yield_to_newer_copy() {
+    local last_role="$1" files decision kind least_seconds=0
+    files=$(describe_files)
+    decision=$(decide_kind_of_files "$last_role" "$files")
+    kind=${decision%%: *}
+    # The replicas may be slow to answer, so such a primary waits in any case for as long as a failover takes.
+    if [ "$last_role" = primary ] && [ -n "$SHARD_PEERS" ] && may_be_behind "$files"; then
+        least_seconds=$FAILOVER_BOUND_SECONDS
+    fi
+    if [ "$kind" != harmless ]; then
+        say "this node looks for a newer copy, because ${decision#*: }"
+        await_safe_start "$kind" "$least_seconds"
+    fi
     rm -f "$START_ANYWAY"
-    [ "$kind" != nameless ] || keep_nameless_files
+    if [ "$kind" = nameless ]; then
+        keep_nameless_files
+    fi
 }
 
 # For a node that starts as a replica, with an empty or older volume, although the sentinels name it as primary.
 # They replace a primary that answers as a replica 20 s later than a silent one, so no server starts here until they have.
 yield_to_sentinels() {
-    local views
-    [ "$(majority_of "$(reply_seconds=1 named_by_sentinels)")" = "$ADDRESS" ] || return 0
-    views=$(copy_views "$PEERS")
-    first_in "$views" ^synced >/dev/null && ! first_in "$views" ^primary >/dev/null || return 0
-    say "the sentinels name this node as primary, but its volume is not that of a primary: waiting for a successor"
-    await "$FAILOVER_BOUND_SECONDS" is_replaced || say "no failover after $FAILOVER_BOUND_SECONDS s: starting as a replica"
-}
-
-# With keys and without nodes.conf, a server claims their slots as a cluster of its own. That is of use only while no other node serves them.
-keep_nameless_files() {
-    local peer nodes=''
-    for peer in $SHARD_PEERS $PEERS; do
-        knows_all_slots "$peer" || continue
-        nodes=$(ask admin "$peer" "$PORT" CLUSTER NODES | cut -d ' ' -f 2,3,9- | grep -E '^[^ ]+ [^ ]+ [0-9]') && break
-    done
-    [ "$(how_many "$nodes")" -gt 1 ] && ! printf '%s\n' "$nodes" | grep -qE "^$ADDRESS:|noaddr" || return 0
-    is_pin_current && keep_pinned_files && rm -rf "$DATA/appendonlydir" "$DATA/dump.rdb"
-}
-
-# True when this node has copied the stand-in and has that copy on its disk, or has stopped following it.
-has_copied_stand_in() {
-    case $(me INFO persistence replication | tr -d '\r' | tr '\n' ' ') in
-        '' | *aof_rewrite_in_progress:1* | *aof_rewrite_scheduled:1* | *"master_host:$stand_in "*master_link_status:down*) return 1 ;;
-    esac
-}
-
-ask_for_role() {
-    is_primary 127.0.0.1 && return
-    change "$stand_in" "$PORT" is_primary "FAILOVER TO $ADDRESS $LINK_PORT TIMEOUT 2000" && await 2 is_primary 127.0.0.1
-}
-
-follows_stand_in() { [ "$(ask admin "$1" "$PORT" ROLE | sed -n 2p)" = "$stand_in" ]; }
-
-# Applications of a plain replication know the primary by its address. FAILOVER pauses writes until this node has all of them.
-take_role_back() {
-    local peer
-    until has_copied_stand_in; do
-        alive || return
-        sleep 0.1
-    done
-    await "$PEERS_SECONDS" ask_for_role || { say "$stand_in stays primary; \`redis-topologies up --stack $STACK\` brings the role back" && return; }
-    me CONFIG REWRITE >/dev/null
-    change "$stand_in" "$PORT" follows_me 'CONFIG REWRITE'
-    for peer in $PEERS; do repoint "$peer" "$ADDRESS" follows_stand_in; done
-    say "has copied the newer data of $stand_in, and is primary again"
+    local named decision situation="the sentinels name this node as primary, but its volume is not that of a primary"
+    named=$(reply_seconds=1 named_by_sentinels)
+    [ "$(majority_of "$named")" = "$ADDRESS" ] || return 0
+    decision=$(decide_as_named_primary "$(copy_views "$PEERS")")
+    if [ "${decision%%: *}" = start ]; then
+        say "$situation: not waiting, because ${decision#*: }"
+        return
+    fi
+    say "$situation: waiting for a successor, because ${decision#*: }"
+    if ! await "$FAILOVER_BOUND_SECONDS" is_replaced; then
+        say "no failover after $FAILOVER_BOUND_SECONDS s: starting as a replica"
+    fi
 }

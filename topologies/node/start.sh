@@ -80,7 +80,7 @@ else
     # shellcheck disable=SC2046 # one argument for each word
     set -- "$(server_binary)" "$server_conf" $(module_arguments)
 fi
-remember held continues role append_only || die "cannot write to $RUN"
+remember held continues || die "cannot write to $RUN"
 
 unset starting_shell
 stopping='' left=''

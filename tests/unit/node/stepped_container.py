@@ -46,8 +46,8 @@ rm() { write_step rm "$@"; }
 ln() { write_step ln "$@"; }
 mkdir() { write_step mkdir "$@"; }
 send() {
-    local address="$1" line
-    shift 2
+    local address="$2" line
+    shift 3
     [ $# -eq 0 ] || [ "$1" = --pipe ] || { [ "$1" != -e ] || shift 5; step request "$address" "$@"; return; }
     if [ $# -eq 0 ]; then set -- batch; else read -r line && step connect "$address" "$line" && set -- commit; fi
     set -- "$1" "$address"

@@ -9,7 +9,11 @@ import pytest
 from topologies.paths import NODE_SCRIPTS
 
 ROLE = NODE_SCRIPTS / "role.sh"
-SCRIPT = 'say() { :; }; . "$1"; settle_append_only; printf %s "$append_only"'
+SCRIPT = """
+scripts=${1%/*}; . "$1"
+say() { :; }; replace() { printf %s "$2"; }; server_conf_lines() { echo "$3"; }
+write_server_conf '' ''
+"""
 
 
 def started_with(folder: Path, declared: str, noted: str = "", log: int = 0, snapshot: int = 0) -> str:
@@ -58,6 +62,7 @@ def test_an_empty_node_that_ran_with_a_log_keeps_it(tmp_path: Path) -> None:
 ASKED = """
 in_present_subnet() { cat "$1"; }
 say() { :; }; replace() { printf '%s\\n' "$2" > "$1"; }
+scripts=${1%/*}
 . "$1"; . "${1%/*}/data_files.sh"; . "${1%/*}/confirm.sh"; . "${1%/*}/promotion.sh"
 primary_elsewhere() { echo $ELSEWHERE; }
 withholding_lines() { :; }

@@ -12,19 +12,24 @@ CONFIRM = NODE_SCRIPTS / "confirm.sh"
 SENTINELS = "10.0.0.21 10.0.0.22 10.0.0.23"
 PEERS = "10.0.0.12 10.0.0.13"
 BOUND_SECONDS = 9
-HOW_MANY = 'how_many() { echo "$1" | grep -c .; }'
+PRELUDE = """
+scripts=${0%/*} data=${DATA:-}
+command() { echo client; } # nothing is looked for on this machine
+. "$scripts/common.sh"; . "$scripts/role.sh"; . "$scripts/promotion.sh"; . "$0"
+DATA=$data
+"""
 
 
 def shell(script: str, *arguments: str, **environment: str) -> str:
     env = {**os.environ, "SENTINELS": SENTINELS, "PEERS": PEERS, "FAILOVER_BOUND_SECONDS": str(BOUND_SECONDS), **environment}
-    command = [
-        "sh",
-        "-uc",
-        f'{HOW_MANY}; . "${{0%/*}}/role.sh"; . "${{0%/*}}/promotion.sh"; . "$0"; {script}',
-        str(CONFIRM),
-        *arguments,
-    ]
+    command = ["sh", "-uc", PRELUDE + script, str(CONFIRM), *arguments]
     return subprocess.run(command, env=env, capture_output=True, text=True, check=True).stdout.strip()
+
+
+def verdict_of(function: str, views: str, waited_seconds: int) -> str:
+    verdict, _, reason = shell(f'{function} "$@"', views.replace(" ", "\n"), str(waited_seconds)).partition(": ")
+    assert reason
+    return verdict
 
 
 @pytest.mark.parametrize(
@@ -52,7 +57,7 @@ def shell(script: str, *arguments: str, **environment: str) -> str:
 def test_a_primary_accepts_writes_when_all_sentinels_that_answer_have_seen_it_back(
     views: str, waited_seconds: int, decision: str
 ) -> None:
-    assert shell('decide_by_sentinels "$1" "$2"', views.replace(" ", "\n"), str(waited_seconds)) == decision
+    assert verdict_of("decide_by_sentinels", views, waited_seconds) == decision
 
 
 ME, OTHER = "10.0.0.11", "10.0.0.12"
@@ -113,7 +118,7 @@ def test_a_sentinel_that_does_not_answer_or_does_not_know_the_service_says_nothi
 def test_a_primary_in_plain_replication_accepts_writes_when_no_peer_knows_of_another(
     views: str, waited_seconds: int, decision: str
 ) -> None:
-    assert shell('decide_by_peers "$1" "$2"', views.replace(" ", "\n"), str(waited_seconds)) == decision
+    assert verdict_of("decide_by_peers", views, waited_seconds) == decision
 
 
 TITLE = "{title} {listen-addr} {server-mode} redis-topologies:shop/node-2"
@@ -152,7 +157,7 @@ def test_a_peer_is_asked_what_it_is(role: str, minimum: str, title: str, view: s
 def test_a_primary_in_a_cluster_accepts_writes_when_nobody_takes_it_for_failed(
     views: str, waited_seconds: int, decision: str
 ) -> None:
-    assert shell('decide_by_members "$1" "$2"', views.replace(" ", "\n"), str(waited_seconds)) == decision
+    assert verdict_of("decide_by_members", views, waited_seconds) == decision
 
 
 MY_ID, REPLICA_ID, PRIMARY_ID = "a1" * 20, "b2" * 20, "c3" * 20

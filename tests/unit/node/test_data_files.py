@@ -12,7 +12,7 @@ PRIMARY, ID = "10.0.0.11", "a" * 40
 SCRIPT = """
 say() { printf '%s\\n' "$*"; }
 field() { sed -n "s/^$1://p"; }
-. "$0"; . "${0%/*}/role.sh"
+scripts=${0%/*}; . "$0"; . "$scripts/role.sh"
 ask() {
     [ "$2" = "$ALIVE" ] || return 0
     case "$*" in *ROLE) echo master ;; *MYID) echo "$ID" ;; *NODES) echo "$PEER_VIEW" ;;

@@ -1,6 +1,5 @@
 """One table of cases for each decision of a node's start and of its election. test_confirm.py has those of confirm.sh."""
 
-import os
 import subprocess
 
 import pytest
@@ -15,35 +14,21 @@ command() {{ echo client; }} # nothing is looked for on this machine
 STACK=shop NODE=node-1 ADDRESS=me PORT=1 LINK_PORT=1 SERVICE=main PEERS='a b' SHARD_PEERS='a b'
 TOPOLOGY=sentinel RESTART=immediate
 SENTINELS='s1 s2 s3' SENTINEL_PORT=2 QUORUM=2 FAILOVER_BOUND_SECONDS={BOUND_SECONDS}
-DATA=. shared=. HISTORIES=histories
 """
-PATHS = {
-    "fenced": "fenced",
-    "manifest": "appendonlydir/appendonly.aof.manifest",
-    "log-parts": "appendonlydir/a.1.incr.aof",
-    "snapshot": "dump.rdb",
-    "nodes.conf": "nodes.conf",
-}
 
 
-@pytest.fixture
-def shell(tmp_path):
-    def run(script: str, *arguments: object, files: str = "", **settings: object) -> str:
-        for folder in ("appendonlydir", "histories"):
-            (tmp_path / folder).mkdir(exist_ok=True)
-        (tmp_path / "declared.conf").write_text("appendonly yes\n" if "persistent" in files else "")
-        for word in filter(None, files.split(",")):
-            if word in PATHS:
-                (tmp_path / PATHS[word]).write_text("x\n")
-            elif word.startswith("appendonly="):
-                (tmp_path / "server.conf").write_text(word.replace("=", " ") + "\n")
-        assignments = "".join(f"{name}='{value}'\n" for name, value in settings.items())
-        command = ["sh", "-uc", PRELUDE + assignments + script, NODE_SCRIPTS, *map(str, arguments)]
-        done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False, timeout=60)
-        assert done.stderr == ""
-        return done.stdout.strip()
+def shell(script: str, *arguments: object, **settings: object) -> str:
+    assignments = "".join(f"{name}='{value}'\n" for name, value in settings.items())
+    command = ["sh", "-uc", PRELUDE + assignments + script, NODE_SCRIPTS, *map(str, arguments)]
+    done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=60)
+    assert done.stderr == ""
+    return done.stdout.strip()
 
-    return run
+
+def verdict_of(function: str, *facts: object, **settings: object) -> str:
+    verdict, _, reason = shell(f'{function} "$@"', *facts, **settings).partition(": ")
+    assert reason
+    return verdict
 
 
 def lines(text: str) -> str:
@@ -79,9 +64,8 @@ CACHE = "appendonly=no"
         ("cluster", "replica", LOST_FILES, "harmless"),
     ],
 )
-def test_what_a_node_would_serve(shell, topology, last_role, files, kind):
-    script = f"was_primary() {{ [ {last_role} = primary ]; }}; kind_of_files"
-    assert (shell(script, files=files, TOPOLOGY=topology) or "harmless") == kind
+def test_what_a_node_would_serve(topology, last_role, files, kind):
+    assert verdict_of("decide_kind_of_files", last_role, files, TOPOLOGY=topology) == kind
 
 
 @pytest.mark.parametrize(
@@ -97,8 +81,8 @@ def test_what_a_node_would_serve(shell, topology, last_role, files, kind):
         ("never", "", "yes"),
     ],
 )
-def test_whether_a_crash_may_have_left_a_primary_behind_its_replicas(shell, restart, files, answer):
-    assert shell("may_be_behind && echo yes || echo no", files=files, RESTART=restart) == answer
+def test_whether_a_crash_may_have_left_a_primary_behind_its_replicas(restart, files, answer):
+    assert shell('may_be_behind "$1" && echo yes || echo no', files, RESTART=restart) == answer
 
 
 SLACK = 64 + 3 * 256
@@ -126,16 +110,8 @@ SLACK = 64 + 3 * 256
         ("log", 9999, 99, "earlier 100 5000", "unproven"),  # rewritten in a later history
     ],
 )
-def test_whether_a_replica_is_beyond_the_files(shell, tmp_path, kind, replica_offset, log_bytes, record, verdict):
-    age, _, position = record.partition(" ")
-    (tmp_path / "histories").mkdir()
-    if age in ("unseen", "earlier"):
-        (tmp_path / "histories/other").write_text("1 1 1 0\n")
-    if age in ("damaged", "earlier", "latest"):
-        (tmp_path / "histories/its").write_text(position.replace(" ", " 0 ") + " 0\n")
-        os.utime(tmp_path / "histories/its", (1, 1))
-    script = f'log_bytes() {{ echo {log_bytes}; }}; is_beyond_files "$@" its && echo newer || echo unproven'
-    assert shell(script, kind, replica_offset) == verdict
+def test_whether_a_replica_is_beyond_the_files(kind, replica_offset, log_bytes, record, verdict):
+    assert verdict_of("decide_by_position", kind, replica_offset, log_bytes, *record.split()) == verdict
 
 
 @pytest.mark.parametrize(
@@ -156,9 +132,8 @@ def test_whether_a_replica_is_beyond_the_files(shell, tmp_path, kind, replica_of
         ("nothing", "silent", "empty", "unproven"),
     ],
 )
-def test_which_copy_can_be_newer(shell, kind, state, content, verdict):
-    script = 'is_beyond_files() { echo compare; false; }; newer_replica "$1" "$2 newer 1 its $3"'
-    assert (shell(script, kind, state, content) or "unproven") == verdict
+def test_which_copy_can_be_newer(kind, state, content, verdict):
+    assert verdict_of("decide_by_state", kind, state, content) == verdict
 
 
 SYNCED, STALE, SILENT = "synced a 9 its keys", "stale a 1 its keys", "silent b 0 - empty"
@@ -191,21 +166,18 @@ EMPTY, PRIMARY, OTHER = "synced a 9 its empty", "primary b 9 its keys", "other b
         ("replica", f"{LOST_MANIFEST},before-promotion", "immediate", SILENT, 0, "start", ""),
     ],
 )
-def test_whether_a_node_starts_when_no_copy_is_proven_newer(shell, kind, files, restart, views, waited_seconds, verdict, advice):
-    script = f'forgotten_promotion() {{ {str("before-promotion" in files).lower()}; }}; why_not_start "$@"'
-    reason = shell(script, kind, lines(views), waited_seconds, files=files, RESTART=restart)
-    assert ("wait" if reason else "start") == verdict
-    assert advice in reason
+def test_whether_a_node_starts_when_no_copy_is_proven_newer(kind, files, restart, views, waited_seconds, verdict, advice):
+    decision = shell('decide_start "$@"', kind, files, lines(views), waited_seconds, RESTART=restart)
+    assert decision.startswith(f"{verdict}: ")
+    assert advice in decision
 
 
 @pytest.mark.parametrize(
     ("views", "verdict"),
     [(EMPTY, "wait"), (f"{SYNCED}; {SILENT}", "wait"), (f"{SYNCED}; {PRIMARY}", "start"), (f"{STALE}; {OTHER}", "start")],
 )
-def test_whether_a_replica_that_the_sentinels_name_as_primary_waits(shell, views, verdict):
-    script = """majority_of() { echo me; }; named_by_sentinels() { :; }; copy_views() { echo "$VIEWS"; }; await() { :; }
-        yield_to_sentinels"""
-    assert ("wait" if shell(script, VIEWS=lines(views)) else "start") == verdict
+def test_whether_a_replica_that_the_sentinels_name_as_primary_waits(views, verdict):
+    assert verdict_of("decide_as_named_primary", lines(views)) == verdict
 
 
 @pytest.mark.parametrize(
@@ -218,10 +190,8 @@ def test_whether_a_replica_that_the_sentinels_name_as_primary_waits(shell, views
         ("", "load"),
     ],
 )
-def test_whether_files_without_an_identity_are_loaded(shell, owners, verdict):
-    script = """knows_all_slots() { :; }; is_pin_current() { echo set-aside; false; }
-        ask() { echo "$OWNERS" | sed -E 's/^([^ ]+ [^ ]+)/id \\1 - 0 0 1 connected/'; }; keep_nameless_files"""
-    assert (shell(script, OWNERS=lines(owners)) or "load") == verdict
+def test_whether_files_without_an_identity_are_loaded(owners, verdict):
+    assert verdict_of("decide_on_nameless_files", lines(owners)) == verdict
 
 
 @pytest.mark.parametrize(
@@ -240,23 +210,8 @@ def test_whether_files_without_an_identity_are_loaded(shell, owners, verdict):
         ("cluster", "replica", "ordinary", "", "saved"),
     ],
 )
-def test_with_which_role_a_node_starts(shell, tmp_path, topology, last_role, occasion, stand_in, verdict):
-    saved = {"blank": "", "primary": "port 1\n", "replica": "replicaof b 1\n"}[last_role]
-    (tmp_path / "server.conf").write_text(saved)
-    (tmp_path / "nodes.conf").write_text("id me myself,master - 0 0 1 connected 7\n" * (last_role == "primary"))
-    if occasion == "restored":
-        (tmp_path / "restored").touch()
-    script = f"""yield_to_newer_copy() {{ stand_in={stand_in}; }}; yield_to_sentinels() {{ :; }}
-        remember() {{ :; }}; say() {{ :; }}
-        primary_elsewhere() {{ [ "$TOPOLOGY" = standalone ] || echo elsewhere; }}; write_server_conf() {{ :; }}
-        settle_role; echo "$role,$held" """
-    verdicts = {
-        "replicaof 127.0.0.1 1,": "blank",
-        "replicaof a 1,yes": "stand-in",
-        "replicaof elsewhere 1,": "ask",
-        ",yes": "held",
-    }
-    assert (verdicts | {",": "saved", "replicaof b 1,": "saved"})[shell(script, TOPOLOGY=topology)] == verdict
+def test_with_which_role_a_node_starts(topology, last_role, occasion, stand_in, verdict):
+    assert verdict_of("decide_role", last_role, occasion, stand_in, TOPOLOGY=topology) == verdict
 
 
 @pytest.mark.parametrize(
@@ -274,11 +229,8 @@ def test_with_which_role_a_node_starts(shell, tmp_path, topology, last_role, occ
         ("yes", "yes", "only-snapshot", "no"),
     ],
 )
-def test_with_which_form_of_its_data_a_node_starts(shell, declared, last, newest, value):
-    files = {"nothing": "", "log": "log-parts", "snapshot": "log-parts,snapshot", "only-snapshot": "snapshot"}[newest]
-    script = f"""declared_value() {{ echo {declared}; }}; last_append_only() {{ echo {last}; }}; say() {{ :; }}
-        touch -c -d 2001-01-01 appendonlydir/a.1.incr.aof; settle_append_only; echo "$append_only" """
-    assert shell(script, files=files) == value
+def test_with_which_form_of_its_data_a_node_starts(declared, last, newest, value):
+    assert verdict_of("decide_append_only", declared, last, newest) == value
 
 
 @pytest.mark.parametrize(
@@ -292,11 +244,8 @@ def test_with_which_form_of_its_data_a_node_starts(shell, declared, last, newest
         ("4 0-99; 10", ""),  # it has lost its slots since then
     ],
 )
-def test_whether_others_know_a_promotion_after_epoch_3(shell, tmp_path, claims, promotion):
-    nodes = "id me:1 myself,slave old 0 0 3 connected; old b:1 master - 0 0 3 connected 7; x a:1 master - 0 0 1 connected 8; "
-    (tmp_path / "nodes.conf").write_text(lines(nodes))
-    script = """ask() { echo "$CLAIMS" | sed -E 's/^([0-9]+)/id me:1 master - 0 0 \\1 connected/'; }; forgotten_promotion"""
-    assert shell(script, CLAIMS=lines(claims)) == promotion
+def test_whether_others_know_a_promotion_after_epoch_3(claims, promotion):
+    assert verdict_of("decide_by_claims", 3, lines(claims)) == (f"promoted {promotion}" if promotion else "replica")
 
 
 @pytest.mark.parametrize(
@@ -310,7 +259,7 @@ def test_whether_others_know_a_promotion_after_epoch_3(shell, tmp_path, claims, 
         ("", "", "", "busy"),
     ],
 )
-def test_whether_a_sentinel_can_vote_for_node_a(shell, primaries, replicas, peer, state):
+def test_whether_a_sentinel_can_vote_for_node_a(primaries, replicas, peer, state):
     nodes = [("x:1", "master,s_down"), *((node, "master") for node in primaries.split())]
     nodes += [(node, "slave") for node in replicas.split()] + [("s2:2", "sentinel")] * bool(peer)
     reply = "0 * 0 own " + "".join(f"ip {node.replace(':', ' port ')} flags {flags} " for node, flags in nodes) + "PONG"
@@ -334,7 +283,7 @@ def ready(sentinel: str, epoch: int = 4, calm_ms: int = 900) -> str:
         ([], 2, "refrain"),
     ],
 )
-def test_whether_a_node_asks_for_votes(shell, voters, quorum, verdict):
+def test_whether_a_node_asks_for_votes(voters, quorum, verdict):
     script = 'win_epoch() { echo "epoch $epoch"; exit; }; lead_failover || echo refrain'
     assert shell(script, voters="\n".join(voters), QUORUM=quorum, successor="a") == verdict
 
@@ -350,6 +299,6 @@ def test_whether_a_node_asks_for_votes(shell, voters, quorum, verdict):
         ([ready("s1"), ready("s2"), "busy"], 2, "busy"),
     ],
 )
-def test_whether_votes_that_were_asked_for_at_10000_ms_give_a_mandate(shell, votes, quorum, verdict):
+def test_whether_votes_that_were_asked_for_at_10000_ms_give_a_mandate(votes, quorum, verdict):
     script = 'now_ms() { echo 10000; }; each_voter() { echo "$VOTES"; }; win_epoch && echo "won $mandate_ms" || echo "$voters"'
     assert shell(script, VOTES="\n".join(votes), QUORUM=quorum, voters="lost") == verdict

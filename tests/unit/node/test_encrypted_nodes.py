@@ -47,7 +47,7 @@ def sentinel_conf(folder: Path, learnt: str, **values: str) -> list[str]:
 
 def kept_role(folder: Path, server_conf: str, address: str = "10.0.0.11", port: str = "6379") -> str:
     (folder / "server.conf").write_text(server_conf)
-    script = f"{COMMON}. '{NODE_SCRIPTS}/role.sh'; . '{NODE_SCRIPTS}/promotion.sh'; kept_role"
+    script = f"{COMMON}scripts='{NODE_SCRIPTS}'; . $scripts/role.sh; . '{NODE_SCRIPTS}/promotion.sh'; kept_role"
     return shell(script, FOLDER=str(folder), ADDRESS=address, LINK_PORT=port).strip()
 
 
@@ -92,7 +92,7 @@ def test_a_sentinel_finds_the_nodes_it_knows_in_another_subnet(tmp_path: Path) -
 ASK = f"""
 command() {{ echo client; }} # nothing is looked for on this machine
 . '{NODE_SCRIPTS}/common.sh'
-send() {{ echo "$2 ${{3:-}}" >> "$shared/sent"; [ "$2" = "$ANSWERS" ]; }}
+send() {{ echo "$3 ${{4:-}}" >> "$shared/sent"; [ "$3" = "$ANSWERS" ]; }}
 ask admin 10.0.0.10 6379 PING
 """
 

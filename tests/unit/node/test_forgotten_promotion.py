@@ -1,4 +1,4 @@
-"""A cluster node whose files are from before its promotion never starts as a replica of its own replica (role.sh)."""
+"""A cluster node whose files are from before its promotion never starts as a replica of its own replica."""
 
 import pytest
 

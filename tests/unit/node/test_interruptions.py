@@ -228,7 +228,7 @@ GUARDS = {
     "a returning primary is held":
         Guard("", "hold_line() { :; }", "start in a failover", "sentinel", "lost"),
     "a blank node is no primary":
-        Guard('role="replicaof 127.0.0.1 1"', "role=''", "start blank", "sentinel", "lost"),
+        Guard("role_line=$FOLLOW_NOBODY", "role_line=''", "start blank", "sentinel", "lost"),
     "a restore keeps applications out":
         Guard("aclfile %s/fenced.acl", "aclfile %s/active.acl", "start in a restore", "sentinel", "during a restore"),
 }  # fmt: skip

@@ -22,10 +22,11 @@ for script in common data_files role confirm promotion kept_files history replic
 do . "$0/$script.sh"; done
 DATA=$PWD/data shared=$PWD HISTORIES=$PWD/data/histories START_ANYWAY=$PWD/data/start-anyway now=0
 ask() {{ cat "$2.$4${{5:+.$5}}" 2>/dev/null; }}
-change() {{ "$3" "$1" && echo "sent to $1: $4 ${{5:-}}"; }}
+change() {{ $3 "$1" && echo "sent to $1: $4 ${{5:-}}"; }}
 seconds() {{ echo "$now"; }}
 sleep() {{ [ $((now += 1)) -lt 20 ] || exit {STILL_WAITING}; }}
 alive() {{ :; }}
+yield() {{ yield_to_newer_copy "$(last_role "$(saved_role_line)")"; }}
 """
 
 
@@ -68,7 +69,7 @@ class Node:
         return result
 
     def starts(self, before: str = ":") -> bool:
-        result = self.run(f"{before}; yield_to_newer_copy; exit 0")
+        result = self.run(f"{before}; yield; exit 0")
         assert result.returncode in (0, STILL_WAITING), result
         return result.returncode == 0
 
@@ -109,7 +110,6 @@ def test_a_log_that_was_switched_off_by_hand_is_older_than_a_replica(node) -> No
 NAMED = """
 SENTINELS='s1 s2 s3' SENTINEL_PORT=26379 SERVICE=main
 is_standby() { false; }
-settle_append_only() { :; }
 write_server_conf() { echo "starts after $now s"; }
 now_ms() { echo $((now * 1000)); }
 """
@@ -135,7 +135,7 @@ def test_a_blank_node_does_not_wait_for_a_failover_that_is_not_due(node, named: 
     node.replica(down_seconds=down_seconds)
     node.write(f"{THIRD}.INFO.persistence", third)
     name_as_primary(node, named)
-    assert node.run(f"{NAMED}settle_role").stdout == "starts after 0 s\n"
+    assert node.run(f"{NAMED}settle_role").stdout.endswith("starts after 0 s\n")
 
 
 def test_files_of_unknown_age_are_served(node) -> None:
@@ -165,7 +165,7 @@ def test_a_primary_without_files_waits_while_a_copy_may_exist(node, damage: str,
 
 def test_a_node_that_waits_names_the_ways_out_and_obeys_a_person(node) -> None:
     node.replica(history=UNSEEN)
-    last = node.run("yield_to_newer_copy").stdout.splitlines()[-1].replace(str(node.folder), "")
+    last = node.run("yield").stdout.splitlines()[-1].replace(str(node.folder), "")
     assert "`redis-topologies switchover --stack shop --accept-loss`" in last
     assert last.endswith(WAITS_FOR_A_PERSON)
     assert node.starts("touch data/start-anyway")
@@ -178,7 +178,7 @@ def test_plain_replication_promotes_a_replica_only_if_it_has_all_that_the_snapsh
     node.write("data/dump.rdb", "x")
     node.replica(SECOND, offset - 5)
     node.replica(THIRD, offset)
-    result = node.run("TOPOLOGY=replication RESTART=never; yield_to_newer_copy")
+    result = node.run("TOPOLOGY=replication RESTART=never; yield")
     sent = list(dict.fromkeys(line for line in result.stdout.splitlines() if line.startswith("sent")))
     assert sent == [f"sent to {SECOND}: MULTI REPLICAOF {THIRD} 6379", f"sent to {THIRD}: MULTI REPLICAOF NO ONE"] * is_promoted
 

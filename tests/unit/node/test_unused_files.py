@@ -9,7 +9,7 @@ import pytest
 from topologies.docker.volumes.volume_files import LEFT
 from topologies.paths import NODE_SCRIPTS
 
-SCRIPT = 'say() { :; }; . "$1/role.sh"; . "$1/data_files.sh"; set_aside_files_of_former_node; set_aside_unused_files'
+SCRIPT = 'say() { :; }; scripts=$1; . "$1/role.sh"; . "$1/data_files.sh"; set_aside_files_of_former_node; set_aside_unused_files'
 NONE, RDB, AOF = 'appendonly no\nsave ""\n', "appendonly no\nsave 60 1\n", 'appendonly yes\nsave ""\n'
 BOTH = "appendonly yes\nsave 60 1\n"
 LOG, SNAPSHOT = "appendonlydir", "dump.rdb"
