@@ -100,5 +100,6 @@ elect_in_cluster() {
     await_turn
     [ -z "$has_waited" ] || is_still_best || return
     obstacle="$successor was not elected"
-    change "$successor" "$PORT" is_synced 'CLUSTER FAILOVER FORCE' && await "$ELECTION_SECONDS" is_primary "$successor"
+    change "$successor" "$PORT" "is_synced $last_history $last_offset" 'CLUSTER FAILOVER FORCE' || return
+    await "$ELECTION_SECONDS" is_primary "$successor"
 }

@@ -28,7 +28,7 @@ record_crash() {
 possible_successors() { if [ "$TOPOLOGY" = cluster ]; then replicas_in_cluster; else echo "$PEERS"; fi; }
 
 replica_views() (
-    for peer in $(possible_successors); do replica_view "$peer" & done
+    for peer in $(possible_successors); do replica_view "$last_history" "$last_offset" "$peer" & done
     wait
 )
 
@@ -71,11 +71,18 @@ is_first_crash() {
 
 sentinels_name_another() { successor=$(majority_of_sentinels) && [ -n "$successor" ]; }
 
+# Sets `voters` to the views of all sentinels.
+find_sentinels() {
+    voters=$(voter_views "$successor")
+    obstacle="too few sentinels answer and reach $successor"
+    can_fail_over "$voters"
+}
+
 # Sentinels count a server that loads its data as alive, so this node stays away until they name another one.
 elect_under_sentinel() {
     briefly find_sentinels || return
     # shellcheck disable=SC2086 # one argument for each address
-    lead_failover $replicas || say "leaving the failover to the sentinels, because $obstacle"
+    lead_failover "$successor" "$last_history" "$last_offset" "$voters" $replicas
     obstacle="the sentinels named no other primary"
     await "$FAILOVER_BOUND_SECONDS" sentinels_name_another
 }
@@ -84,6 +91,7 @@ elect_successor() { if [ "$TOPOLOGY" = cluster ]; then elect_in_cluster; else el
 
 # Tries once for each crash: when the server has ended, or at the next start if the whole container was killed.
 # It is a subshell, so its variables and those of the elections end with it.
+# A supervisor of an earlier release runs its own copy of this function, which calls the current ones (earlier_release.sh).
 fail_over_after_crash() (
     . "$config/node.env" # the setting and the peers may have changed since the start
     [ "${FAILOVER_ON_CRASH:-}" = yes ] && [ ! -e "$DATA/fenced" ] && [ ! -e "$DATA/restored" ] || return 0

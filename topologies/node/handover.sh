@@ -116,7 +116,7 @@ pause_for_successor() {
     replicas=$(online_replicas | cut -d ' ' -f 1)
     [ "$(me CLIENT PAUSE "$PAUSE_MS" WRITE)" = OK ] && info=$(me INFO replication) || return
     last_history=$(printf '%s\n' "$info" | field master_replid) last_offset=$(printf '%s\n' "$info" | field master_repl_offset)
-    [ -n "$last_history" ] && [ -n "$last_offset" ] && in_time is_synced "$successor"
+    [ -n "$last_history" ] && [ -n "$last_offset" ] && in_time is_synced "$last_history" "$last_offset" "$successor"
 }
 
 # The replicas are asked themselves, because this node knows their offsets with a delay of up to a second.
@@ -129,8 +129,8 @@ have_all_caught_up() {
 }
 
 are_sentinels_calm() {
-    find_sentinels
-    case $voters in *busy*) return 1 ;; esac
+    voters=$(voter_views "$successor")
+    ! is_any_busy "$voters"
 }
 
 find_promoted_replica() {
@@ -149,7 +149,7 @@ request_failover() {
     for sentinel in $(printf '%s\n' $SENTINELS | sort -r); do
         printf '%s\n' "$voters" | cut -d ' ' -f 2 | grep -qxF "$sentinel" || continue
         checked_ms=$(now_ms) # the request deposes whichever primary that sentinel names
-        case $(voter_view "$sentinel" 0 nobody) in busy) return 1 ;; '') continue ;; esac
+        case $(voter_view "$successor" "$sentinel" 0 nobody) in busy*) return 1 ;; '') continue ;; esac
         is_fresh "$checked_ms" || return
         case $(ask admin "$sentinel" "$SENTINEL_PORT" SENTINEL FAILOVER "$SERVICE") in
             OK | *INPROG* | '') # no answer: it may have begun
@@ -164,8 +164,10 @@ request_failover() {
 
 hand_over_sentinel() {
     in_time are_sentinels_calm || { obstacle="the sentinels have a failover of their own" && return 1; }
+    pause_for_successor || return
     # shellcheck disable=SC2046 # one argument for each address
-    pause_for_successor && { lead_failover $(printf '%s\n' "$answering" | cut -d ' ' -f 1) || request_failover; }
+    lead_failover "$successor" "$last_history" "$last_offset" "$voters" $(printf '%s\n' "$answering" | cut -d ' ' -f 1) ||
+        request_failover
 }
 
 sentinels_know() {
@@ -194,7 +196,7 @@ release_endpoints() {
     done
 }
 
-may_succeed() { is_synced "$1" && ! is_stopping "$1"; }
+may_succeed() { is_synced "$last_history" "$last_offset" "$1" && ! is_stopping "$1"; }
 
 # The order leaves files that name one primary wherever it is cut short. The other replicas move first, so that none of them confirms
 # this node against the successor. This node is saved as a replica last, when the successor is saved as primary.
@@ -203,7 +205,7 @@ hand_over_replication() {
     local quick_replicas slow_replicas
     quick_replicas=$(reply_seconds=0.3; for peer in $SHARD_PEERS; do follows_me "$peer" && echo "$peer"; done)
     pause_for_successor || return
-    repoint_replicas $quick_replicas
+    repoint_replicas "$successor" $quick_replicas
     obstacle="$successor was not promoted, or could not save its role"
     # Not `promote`: the successor may stop before it can be asked again, and a transaction would hide a failure to save.
     change "$successor" "$PORT" may_succeed 'REPLICAOF NO ONE' 'CONFIG REWRITE' || return
@@ -212,7 +214,7 @@ hand_over_replication() {
     me CONFIG REWRITE >/dev/null
     slow_replicas=$(printf '%s\n' $SHARD_PEERS $replicas | sort -u | grep -vxF "${quick_replicas:-none}") || return 0
     [ "$(role_of 127.0.0.1)" != slave ] || me CLIENT UNPAUSE >/dev/null # a replica acknowledges no write
-    repoint_replicas $slow_replicas
+    repoint_replicas "$successor" $slow_replicas
 }
 
 is_rewritten() { ! me INFO persistence | grep -qE '^aof_rewrite_(in_progress|scheduled):1'; }

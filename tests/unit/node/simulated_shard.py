@@ -31,8 +31,8 @@ call() { # one at a time
     [ -z "$reply" ] || printf '%b\n' "$reply"
 }
 ask() { to=$2; shift 3; [ "$to" != 127.0.0.1 ] || to=$ADDRESS; call "$to" "$@"; }
-change() { "$3" "$1" && to=$1 && shift 3 && for command; do call "$to" $command >/dev/null; done; }
-voter_view() { [ -z "$(call "$1" PING)" ] || echo "alone $1"; } # so the sentinels choose, as for `switchover`
+change() { $3 "$1" && to=$1 && shift 3 && for command; do call "$to" $command >/dev/null; done; }
+voter_view() { [ -z "$(call "$2" PING)" ] || echo "alone $2"; } # so the sentinels choose, as for `switchover`
 sleep() { call clock "$1" >/dev/null; }
 now_ms() { call clock 0; }
 say() { :; }

@@ -19,7 +19,7 @@ LAST_OFFSET=last-offset LAST_CRASH=last-crash last_history=ours last_offset=100
 successor=a since_last_crash=999 primary_seconds=999
 declared_value() { echo 5000; }
 now_ms() { echo 1000000; }
-change() { "$3" "$1" && to=$1 && shift 3 && echo "$to $*" >> sent; }
+change() { $3 "$1" && to=$1 && shift 3 && echo "$to $*" >> sent; }
 ask() { # replies are in files named after the node and the command
     to=$2
     shift 3
@@ -102,7 +102,8 @@ def lead(shell, **changes) -> str:
     replies = {"a_ROLE": "master", "b_ROLE": "slave\nme", "a_INFO": info(), "b_INFO": info(slave_repl_offset=1)}
     for name in ("s1", "s2"):
         replies |= {f"{name}_look": sentinel("* 4"), f"{name}_vote": sentinel(), f"{name}_announce": "1\na\n1"}
-    script = 'find_successor && find_sentinels && lead_failover $replicas && echo led || echo "$obstacle"; cat sent'
+    script = """say() { outcome=$*; }; find_successor && find_sentinels &&
+        lead_failover "$successor" ours 100 "$voters" $replicas && echo led || echo "${outcome:-$obstacle}"; cat sent"""
     return shell(script, **(replies | changes))
 
 
@@ -137,7 +138,7 @@ def test_a_promotion_that_failed_is_not_announced(shell):
 
 
 def test_an_announcement_counts_only_when_a_sentinel_names_the_successor(shell):
-    assert lead(shell, s1_announce="1\nme\n1", s2_announce="1\nme\n1").startswith("they ignored the announcement")
+    assert "they ignored the announcement" in lead(shell, s1_announce="1\nme\n1", s2_announce="1\nme\n1")
 
 
 def members(own_flags="master") -> str:

@@ -260,11 +260,7 @@ def test_whether_others_know_a_promotion_after_epoch_3(claims, promotion):
     ],
 )
 def test_whether_a_sentinel_can_vote_for_node_a(primaries, replicas, peer, state):
-    nodes = [("x:1", "master,s_down"), *((node, "master") for node in primaries.split())]
-    nodes += [(node, "slave") for node in replicas.split()] + [("s2:2", "sentinel")] * bool(peer)
-    reply = "0 * 0 own " + "".join(f"ip {node.replace(':', ' port ')} flags {flags} " for node, flags in nodes) + "PONG"
-    script = 'ask() { cat >/dev/null; echo "$REPLY"; }; voter_view s1 0 nobody'
-    assert shell(script, REPLY=reply.replace(" ", "\n"), successor="a").split()[0] == state
+    assert shell('voter_state a "$@"', primaries, replicas, peer) == state
 
 
 def ready(sentinel: str, epoch: int = 4, calm_ms: int = 900) -> str:
@@ -275,17 +271,16 @@ def ready(sentinel: str, epoch: int = 4, calm_ms: int = 900) -> str:
     ("voters", "quorum", "verdict"),
     [
         ([ready("s1"), ready("s2")], 2, "epoch 5"),
-        ([ready("s1", 9), ready("s2", 10), "blind s3"], 2, "epoch 11"),
+        ([ready("s1", 9), ready("s2", 10), "blind s3 20"], 2, "epoch 11"),
         ([ready("s1", 0), ready("s2", 0), "alone s3"], 2, "epoch 1"),
-        ([ready("s1"), ready("s2"), "busy"], 2, "refrain"),
+        ([ready("s1"), ready("s2"), "busy s3"], 2, "refrain"),
         ([ready("s1"), "alone s2", "blind s3"], 1, "refrain"),
         ([ready("s1"), ready("s2")], 3, "refrain"),
         ([], 2, "refrain"),
     ],
 )
 def test_whether_a_node_asks_for_votes(voters, quorum, verdict):
-    script = 'win_epoch() { echo "epoch $epoch"; exit; }; lead_failover || echo refrain'
-    assert shell(script, voters="\n".join(voters), QUORUM=quorum, successor="a") == verdict
+    assert verdict_of("decide_on_election", "\n".join(voters), QUORUM=quorum) == verdict
 
 
 @pytest.mark.parametrize(
@@ -296,9 +291,8 @@ def test_whether_a_node_asks_for_votes(voters, quorum, verdict):
         ([ready("s1"), ready("s2")], 3, "lost"),
         ([ready("s1")], 1, "lost"),
         ([], 2, "lost"),
-        ([ready("s1"), ready("s2"), "busy"], 2, "busy"),
+        ([ready("s1"), ready("s2"), "busy s3"], 2, "busy"),
     ],
 )
 def test_whether_votes_that_were_asked_for_at_10000_ms_give_a_mandate(votes, quorum, verdict):
-    script = 'now_ms() { echo 10000; }; each_voter() { echo "$VOTES"; }; win_epoch && echo "won $mandate_ms" || echo "$voters"'
-    assert shell(script, VOTES="\n".join(votes), QUORUM=quorum, voters="lost") == verdict
+    assert verdict_of("decide_by_votes", "\n".join(votes), 10000, QUORUM=quorum) == verdict

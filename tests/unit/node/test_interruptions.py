@@ -189,7 +189,7 @@ class Guard(NamedTuple):
     point: str | None = None
 
 
-NEW_CONNECTION = """change() { local to=$1 check=$3; shift 3; "$check" "$to" &&
+NEW_CONNECTION = """change() { local to=$1 check=$3; shift 3; $check "$to" &&
     printf '%s\\n' "$@" | ask admin "$to" 1 >/dev/null; }"""
 GUARDS = {
     "a repointed replica still follows this node":
@@ -199,7 +199,7 @@ GUARDS = {
     "a check expires":
         Guard("", "is_fresh() { :; }", "handover", "cluster", "deposed", FREEZE, "after request.*106 ROLE #2"),
     "a forced election is for a replica of this node":
-        Guard("is_synced 'CLUSTER", "true 'CLUSTER", "crash", "cluster", "deposed", FREEZE, "after batch.*108"),
+        Guard('"is_synced $last_history $last_offset"', "true", "crash", "cluster", "deposed", FREEZE, "after batch.*108"),
     "a planned election is for a replica of this node":
         Guard("follows_me 'CLUSTER FAILOVER'", "true 'CLUSTER FAILOVER'", "handover", "cluster", "deposed",
               FREEZE, "after.*106 CONFIG"),
@@ -208,8 +208,7 @@ GUARDS = {
     "a promotion without Sentinel is checked":
         Guard("", "may_succeed() { :; }", "handover", "replication", "beside", FREEZE, "after commit.*REPLICAOF 10"),
     "sentinels vote for themselves":
-        Guard("each_voter request_vote", "request_vote() { voter_view $1 $epoch script; }; each_voter request_vote",
-              "crash unheard", "sentinel", "slower|no single primary"),
+        Guard("", "request_vote() { voter_view $1 $3 $2 script; }", "crash unheard", "sentinel", "slower|no single primary"),
     "an announcement is confirmed":
         Guard(' | grep -xF "$successor"', "", "handover unheard", "sentinel", "slower"),
     "the successor has the last writes":
@@ -217,7 +216,7 @@ GUARDS = {
     "writes stay paused":
         Guard("", "PAUSE_MS=6000", "handover", "replication", "lost", FREEZE, "after commit.*NO ONE"),
     "sentinels are asked only while they name this node":
-        Guard("in busy) return 1 ;; '')", "in '')", "handover unheard", "sentinel", "deposed",
+        Guard("in busy*) return 1 ;; '')", "in '')", "handover unheard", "sentinel", "deposed",
               FREEZE, r"after batch \S+\.5 .* 0 nobody .*#2"),
     "a promotion is saved at once":
         Guard("'REPLICAOF NO ONE' 'CONFIG REWRITE'", "'REPLICAOF NO ONE'", "handover", "replication",
