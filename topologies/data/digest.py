@@ -35,9 +35,10 @@ Catalogues keep digests, so the hash of a key may change only with a new `DEFINI
 """
 
 import hashlib
+import logging
 from bisect import bisect_right
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from collections.abc import Callable, Container, Iterable, Mapping, Sequence
+from dataclasses import KW_ONLY, dataclass, field, replace
 from typing import Any
 
 from topologies.errors import InvalidInput
@@ -48,17 +49,22 @@ entries without a consumer."""
 MODULUS = 1 << 160
 HEX_DIGITS = 40
 RECORD_LENGTH = HEX_DIGITS + 1
-"""A key's hash and the letter of its expiry, as digest.lua writes them; of a field that expires a small letter."""
+"""A hash and the letter of its part, as digest.lua writes them."""
 NEVER = "-"
+"""The letter of the keys without an expiry."""
 MOST_READINGS = 3
 HORIZONS_MS = (
-    100, 250, 500,
+    100,
+    250,
+    500,
     *(1000 * seconds for seconds in (1, 2, 4, 8, 15, 30)),
     *(60_000 * minutes for minutes in (1, 2, 5, 10, 20, 30)),
     *(3_600_000 * hours for hours in (1, 2, 6, 12)),
     *(86_400_000 * days for days in (1, 2, 7, 30, 90, 365)),
-)  # fmt: skip
+)
 """Boundaries of a new digest, from its beginning on: as many as there are letters, so that a comparison leaves out little."""
+
+log = logging.getLogger(__name__)
 
 
 def frame(data: bytes) -> bytes:
@@ -117,9 +123,25 @@ def add_by_letter(first: Mapping[str, Part], second: Mapping[str, Part]) -> dict
     return {letter: first.get(letter, Part()) + second.get(letter, Part()) for letter in first.keys() | second.keys()}
 
 
+# digest.lua and the catalogues name each part by one letter. These three functions are all that knows how it is spelled.
+def _key_letter(boundaries_passed: int) -> str:
+    return chr(ord("A") + boundaries_passed)
+
+
+def _field_letter(boundaries_passed: int) -> str:
+    return chr(ord("a") + boundaries_passed)
+
+
+def holds_fields(letter: str) -> bool:
+    """Whether this part counts fields of hashes that have an expiry of their own. All other parts count keys."""
+    return letter.islower()
+
+
 def letter_of(expiry_ms: int, boundaries_ms: Sequence[int]) -> str:
-    """The letter of the part for this expiry, as in digest.lua."""
-    return NEVER if expiry_ms < 0 else chr(ord("A") + bisect_right(boundaries_ms, expiry_ms))
+    """The letter of the part for a key with this expiry."""
+    if expiry_ms < 0:
+        return NEVER
+    return _key_letter(bisect_right(boundaries_ms, expiry_ms))
 
 
 def end_of(expiry_ms: int, lasting: bool, longest_ms: int) -> int:
@@ -131,32 +153,40 @@ def end_of(expiry_ms: int, lasting: bool, longest_ms: int) -> int:
 
 def keys_in(parts: Mapping[str, Part]) -> int:
     """The number of keys in these parts, without fields."""
-    return sum(part.keys for letter, part in parts.items() if not letter.islower())
+    return sum(part.keys for letter, part in parts.items() if not holds_fields(letter))
+
+
+def fields_in(parts: Mapping[str, Part]) -> int:
+    """The number of fields in these parts that have an expiry of their own."""
+    return sum(part.keys for letter, part in parts.items() if holds_fields(letter))
 
 
 @dataclass(frozen=True)
 class Digest:
-    """The digest of a server, a shard or a stack. Digests with the same boundaries can be added.
-
-    `parts` maps letters to keys by expiry (see `letter_of`); small letters are fields. `began_ms` and `ended_ms` are Unix
-    times of the servers. `libraries` are hashes of function libraries. `opaque` counts the keys of modules.
-    `changes` counts what was written, expired or evicted during the reading: unless it is 0, the digest shows no single moment.
-    `dumps` is what the values of opaque keys add to each part. `answers` is the share of those that were hashed by what their
-    module answers, and `modules` has its name and version. `has_unowned`: streams have pending entries without a consumer.
-    """
+    """The digest of a server, a shard or a stack. Digests with the same boundaries can be added."""
 
     boundaries_ms: tuple[int, ...]
     parts: Mapping[str, Part] = field(default_factory=dict)
+    """Keys and fields by the letter of their expiry."""
+    _: KW_ONLY
     libraries: frozenset[str] = frozenset()
+    """The hashes of the function libraries."""
     opaque: int = 0
+    """The number of keys of modules."""
     changes: int = 0
+    """What was written, expired or evicted during the reading. Unless it is 0, the digest shows no single moment."""
     began_ms: int = 0
+    """A Unix time of the servers, as is `ended_ms`."""
     ended_ms: int = 0
     dumps: Mapping[str, Part] = field(default_factory=dict)
+    """What the values of opaque keys add to each part."""
     has_unowned: bool = False
+    """Whether streams have pending entries without a consumer."""
     definition: int = DEFINITION
     answers: Mapping[str, Part] = field(default_factory=dict)
+    """The share of `dumps` that was hashed by what a module answers."""
     modules: frozenset[str] = frozenset()
+    """The name and version of each module that has answered."""
 
     @property
     def all(self) -> Part:
@@ -172,18 +202,18 @@ class Digest:
         if self.boundaries_ms != other.boundaries_ms:
             raise InvalidInput("digests with different expiry boundaries cannot be added")
         return Digest(
-            self.boundaries_ms,
-            add_by_letter(self.parts, other.parts),
-            self.libraries | other.libraries,
-            self.opaque + other.opaque,
-            self.changes + other.changes,
-            min(self.began_ms, other.began_ms),
-            max(self.ended_ms, other.ended_ms),
-            add_by_letter(self.dumps, other.dumps),
-            self.has_unowned or other.has_unowned,
-            min(self.definition, other.definition),
-            add_by_letter(self.answers, other.answers),
-            self.modules | other.modules,
+            boundaries_ms=self.boundaries_ms,
+            parts=add_by_letter(self.parts, other.parts),
+            libraries=self.libraries | other.libraries,
+            opaque=self.opaque + other.opaque,
+            changes=self.changes + other.changes,
+            began_ms=min(self.began_ms, other.began_ms),
+            ended_ms=max(self.ended_ms, other.ended_ms),
+            dumps=add_by_letter(self.dumps, other.dumps),
+            has_unowned=self.has_unowned or other.has_unowned,
+            definition=min(self.definition, other.definition),
+            answers=add_by_letter(self.answers, other.answers),
+            modules=self.modules | other.modules,
         )
 
     @property
@@ -193,9 +223,11 @@ class Digest:
 
     def without_dumps(self, keep_answers: bool = False) -> "Digest":
         """With only the database, name, type and expiry of each opaque key, or of each that was hashed by its DUMP."""
-        parts = add_by_letter(self.parts, {letter: -part for letter, part in self.dumps.items()})
-        kept = {letter: Part(0, part.total) for letter, part in self.answers.items() if keep_answers}
-        return replace(self, parts=add_by_letter(parts, kept), dumps=kept, answers=self.answers if keep_answers else {})
+        without_values = add_by_letter(self.parts, {letter: -part for letter, part in self.dumps.items()})
+        if not keep_answers:
+            return replace(self, parts=without_values, dumps={}, answers={})
+        answered_values = {letter: Part(0, part.total) for letter, part in self.answers.items()}
+        return replace(self, parts=add_by_letter(without_values, answered_values), dumps=answered_values)
 
     def to_data(self) -> dict[str, Any]:
         """As JSON, for `of_data`."""
@@ -229,18 +261,18 @@ def of_data(data: Mapping[str, Any]) -> Digest:
     """Read what `to_data` returned; raises InvalidInput."""
     try:
         return Digest(
-            tuple(int(value) for value in data["boundaries_ms"]),
-            _parts_of_data(data["parts"]),
-            frozenset(str(value) for value in data["libraries"]),
-            int(data["opaque"]),
-            int(data["changes"]),
-            int(data["began_ms"]),
-            int(data["ended_ms"]),
-            {letter: Part(0, int(total, 16)) for letter, total in data.get("dumps", {}).items()},
-            bool(data.get("has_unowned")),
-            int(data.get("definition", 1)),
-            _parts_of_data(data.get("answers", {})),
-            frozenset(str(value) for value in data.get("modules", ())),
+            boundaries_ms=tuple(int(value) for value in data["boundaries_ms"]),
+            parts=_parts_of_data(data["parts"]),
+            libraries=frozenset(str(value) for value in data["libraries"]),
+            opaque=int(data["opaque"]),
+            changes=int(data["changes"]),
+            began_ms=int(data["began_ms"]),
+            ended_ms=int(data["ended_ms"]),
+            dumps={letter: Part(0, int(total, 16)) for letter, total in data.get("dumps", {}).items()},
+            has_unowned=bool(data.get("has_unowned")),
+            definition=int(data.get("definition", 1)),
+            answers=_parts_of_data(data.get("answers", {})),
+            modules=frozenset(str(value) for value in data.get("modules", ())),
         )
     except (KeyError, TypeError, ValueError, AttributeError) as error:
         raise InvalidInput(f"this is no digest as `digest --json` prints it: {error!r}") from None
@@ -269,6 +301,7 @@ class Comparison:
     differences: tuple[str, ...]
     compared: int
     left_out: int
+    _: KW_ONLY
     certain: bool
     left_out_fields: int = 0
     left_out_until_ms: int | None = None
@@ -286,28 +319,79 @@ def compare(first: Digest, second: Digest) -> Comparison:
     """
     if first.boundaries_ms != second.boundaries_ms:
         raise InvalidInput("these digests were taken with different boundaries of expiry; take the second --against the first")
-    latest = max(first.ended_ms, second.ended_ms)
-    names = {NEVER: "keys without expiry"}
-    for index, boundary in enumerate(first.boundaries_ms):
-        if boundary > latest:
-            names[chr(ord("B") + index)] = f"keys that expire after {boundary} ms"
-            names[chr(ord("b") + index)] = f"fields of hashes that expire after {boundary} ms"
-    differences, compared = [], 0
-    for letter, name in names.items():
-        here, there = first.parts.get(letter, Part()), second.parts.get(letter, Part())
-        compared += 0 if letter.islower() else here.keys
+    ended_ms = max(first.ended_ms, second.ended_ms)
+    lasting = _lasting_parts(first.boundaries_ms, ended_ms)
+    first_lasting, first_expiring = _split_parts(first, lasting)
+    _, second_expiring = _split_parts(second, lasting)
+
+    differences = _find_differences(first, second, lasting)
+    doubt = _why_uncertain(first, second)
+    if differences and doubt:
+        log.info("a difference of two digests proves nothing, because %s", doubt)
+
+    later_boundaries = (boundary for boundary in first.boundaries_ms if boundary > ended_ms)
+    return Comparison(
+        differences=tuple(differences),
+        compared=keys_in(first_lasting),
+        left_out=max(keys_in(first_expiring), keys_in(second_expiring)),
+        certain=doubt is None,
+        left_out_fields=max(fields_in(first_expiring), fields_in(second_expiring)),
+        left_out_until_ms=next(later_boundaries, None),
+    )
+
+
+def _lasting_parts(boundaries_ms: Sequence[int], ended_ms: int) -> dict[str, str]:
+    """The parts of which nothing had expired at `ended_ms`: their letters and their descriptions."""
+    descriptions = {NEVER: "keys without expiry"}
+    for boundaries_passed, boundary in enumerate(boundaries_ms, start=1):
+        if boundary > ended_ms:
+            descriptions[_key_letter(boundaries_passed)] = f"keys that expire after {boundary} ms"
+            descriptions[_field_letter(boundaries_passed)] = f"fields of hashes that expire after {boundary} ms"
+    return descriptions
+
+
+def _split_parts(digest: Digest, letters: Container[str]) -> tuple[dict[str, Part], dict[str, Part]]:
+    """The parts with these letters, and the others."""
+    chosen = {letter: part for letter, part in digest.parts.items() if letter in letters}
+    others = {letter: part for letter, part in digest.parts.items() if letter not in letters}
+    return chosen, others
+
+
+def _find_differences(first: Digest, second: Digest, descriptions: Mapping[str, str]) -> list[str]:
+    """Describe what differs in these parts, and in the function libraries."""
+    differences = []
+    for letter, description in descriptions.items():
+        here = first.parts.get(letter, Part())
+        there = second.parts.get(letter, Part())
         if here.keys != there.keys:
-            differences.append(f"{name}: {here.keys:,} and {there.keys:,}")
-        elif here != there:
-            differences.append(f"{name}: {here.keys:,} on both sides, but something in them differs")
+            differences.append(f"{description}: {here.keys:,} and {there.keys:,}")
+        elif here.total != there.total:
+            differences.append(f"{description}: {here.keys:,} on both sides, but something in them differs")
     if first.libraries != second.libraries:
         differences.append(f"function libraries: {len(first.libraries)} and {len(second.libraries)}, not the same ones")
-    certain = not first.changes and not second.changes and _same_definition(first, second)
-    skipped = [{letter: part for letter, part in side.parts.items() if letter not in names} for side in (first, second)]
-    keys = max(map(keys_in, skipped))
-    fields = max(add_parts(parts.values()).keys - keys_in(parts) for parts in skipped)
-    until_ms = next((boundary for boundary in first.boundaries_ms if boundary > latest), None)
-    return Comparison(tuple(differences), compared, keys, certain, fields, until_ms)
+    return differences
+
+
+def _why_uncertain(first: Digest, second: Digest) -> str | None:
+    """Why the same data could have given different digests, or None."""
+    if first.changes or second.changes:
+        return "the data changed while it was read"
+    if min(first.definition, second.definition) <= 1:
+        if first.opaque != second.opaque:
+            return "definition 1 counted arrays, and at first vector sets, as keys of modules"
+        if first.has_unowned or second.has_unowned:
+            return "definition 1 hashed the clock for pending entries without a consumer"
+    return _why_answers_may_differ(first, second)
+
+
+def _why_answers_may_differ(first: Digest, second: Digest) -> str | None:
+    """Why modules could have given different answers about the same values, or None."""
+    if first.answers and second.answers:
+        if first.modules != second.modules:
+            return "other versions of a module write numbers and defaults in other ways"
+    elif (first.answers or second.answers) and first.definition != second.definition:
+        return "an earlier definition hashed the keys of modules by their DUMP"
+    return None
 
 
 def compare_copies(first: Digest, second: Digest) -> Comparison:
@@ -317,27 +401,20 @@ def compare_copies(first: Digest, second: Digest) -> Comparison:
     values are left out. The answers of modules are compared even so, if the same versions gave them. A digest of definition 1
     cannot leave them out, so a difference is not certain.
     """
-    whole = compare(first, second)
-    if whole.equal or not first.opaque:
-        return whole
+    with_values = compare(first, second)
+    if with_values.equal or not first.opaque:
+        return with_values
     if min(first.definition, second.definition) == 1:
-        return replace(whole, certain=False)
-    keep_answers = _same_answers(first, second)
-    rest = compare(first.without_dumps(keep_answers), second.without_dumps(keep_answers))
-    return replace(rest, left_out_values=first.dumped if keep_answers else first.opaque) if rest.equal else rest
+        log.info("a difference of two digests proves nothing, because definition 1 cannot leave out the values of modules")
+        return replace(with_values, certain=False)
 
-
-def _same_answers(first: Digest, second: Digest) -> bool:
-    """Whether modules were asked alike: other versions write numbers and defaults in other ways."""
-    if not (first.answers and second.answers):
-        return not (first.answers or second.answers) or first.definition == second.definition
-    return first.modules == second.modules
-
-
-def _same_definition(first: Digest, second: Digest) -> bool:
-    """Whether all keys were hashed alike. Definition 1 counted arrays, and at first vector sets, as opaque."""
-    is_unaffected = first.opaque == second.opaque and not first.has_unowned and not second.has_unowned
-    return (min(first.definition, second.definition) > 1 or is_unaffected) and _same_answers(first, second)
+    keep_answers = _why_answers_may_differ(first, second) is None
+    without_values = compare(first.without_dumps(keep_answers), second.without_dumps(keep_answers))
+    if not without_values.equal:
+        return without_values
+    left_out_values = first.dumped if keep_answers else first.opaque
+    log.info("two digests differ only in the values of modules, so %d of those are left out", left_out_values)
+    return replace(without_values, left_out_values=left_out_values)
 
 
 def compare_until_certain(
@@ -355,6 +432,7 @@ def compare_until_certain(
         if comparison.equal or comparison.certain:
             break
         if previous is not None and compare(previous, found).equal:
+            log.info("two readings in a row agree, so the changes during them explain no difference")
             return how(expected, replace(found, changes=0))
         previous = found
     return comparison

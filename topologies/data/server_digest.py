@@ -21,6 +21,7 @@ from topologies.data.digest import (
     end_of,
     frame,
     hash_number,
+    holds_fields,
     key_hash,
     key_head,
     keys_in,
@@ -172,10 +173,17 @@ class DigestReader:
         self._select(0)
         versions = loaded_modules(self._ask) if keys.answers else {}
         return Digest(
-            self._boundaries_ms, keys.parts, frozenset(self._libraries()), keys.opaque, began_ms=began_ms,
-            ended_ms=self._now_ms(), dumps=keys.dumps, has_unowned=self._has_unowned, answers=keys.answers,
+            boundaries_ms=self._boundaries_ms,
+            parts=keys.parts,
+            libraries=frozenset(self._libraries()),
+            opaque=keys.opaque,
+            began_ms=began_ms,
+            ended_ms=self._now_ms(),
+            dumps=keys.dumps,
+            has_unowned=self._has_unowned,
+            answers=keys.answers,
             modules=frozenset(f"{name} {version}" for name, version in versions.items() if name in READ_BY),
-        )  # fmt: skip
+        )
 
     # ---- the server -------------------------------------------------------------------------------------------------
 
@@ -273,7 +281,7 @@ class DigestReader:
             for key, kind, expiry in large:
                 self._add_large(key, kind, int(float(expiry)), keys)
             letters = records[HEX_DIGITS::RECORD_LENGTH].decode()
-            self._watch(sum(not letter.islower() for letter in letters) + len(large))
+            self._watch(sum(not holds_fields(letter) for letter in letters) + len(large))
             if not left_over:
                 return
             _, *found = self._run("keys", *left_over)
