@@ -28,9 +28,12 @@ KEYS_SHOWN = 20
 
 app = new_app(help=__doc__)
 
-Names = Annotated[
+FoldersToMerge = Annotated[
     list[str] | None,
-    typer.Argument(metavar="FOLDER...", help="Names from `kept list`; default: all that may hold writes that the stack lacks."),
+    typer.Argument(metavar="FOLDER", help="Names from `kept list`; default: all that may hold writes that the stack lacks."),
+]
+FoldersToDiscard = Annotated[
+    list[str] | None, typer.Argument(metavar="FOLDER", help="Names from `kept list`; default: all kept folders.")
 ]
 DryRun = Annotated[bool, typer.Option("--dry-run", help="Show what would be done, and change nothing.")]
 
@@ -43,7 +46,7 @@ def main(context: typer.Context, stack: NameOption = None) -> None:
 
 @app.command("list")
 def list_folders(context: typer.Context, stack: NameOption = None, as_json: JsonOption = False) -> ExitCode:
-    """Show the kept folders of all nodes. Ends with 10 when one of them waits for a decision."""
+    """Show the kept folders of all nodes. Exits with code 10 when one of them waits for a decision."""
     inventory = stack_of(context, stack).access().inventory
     listing = _listing(inventory)
     lines = [f"{kept.name} ({format_bytes(kept.bytes)}): the files {kept.meaning}" for kept in listing.folders]
@@ -59,7 +62,7 @@ def list_folders(context: typer.Context, stack: NameOption = None, as_json: Json
 @app.command()
 def merge(
     context: typer.Context,
-    names: Names = None,
+    names: FoldersToMerge = None,
     stack: NameOption = None,
     dry_run: DryRun = False,
     as_json: JsonOption = False,
@@ -103,13 +106,13 @@ def merge(
 @app.command()
 def discard(
     context: typer.Context,
-    names: Names = None,
+    names: FoldersToDiscard = None,
     stack: NameOption = None,
     accept_loss: Annotated[bool, typer.Option("--accept-loss", help="Give up the writes that only these files hold.")] = False,
     dry_run: DryRun = False,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Delete kept folders; without names, all of them."""
+    """Delete kept folders. Those that may hold writes which the stack lacks need --accept-loss."""
     inventory = current_access(stack_of(context, stack)).inventory
     listing = _listing(inventory)
     chosen = _choose(inventory, listing, names) if names else listing.folders
@@ -120,8 +123,9 @@ def discard(
             Remedy.MERGE_KEPT(inventory.stack, when="to bring them back"),
             _discard(inventory, chosen if names else ()),
         )
-    for kept in () if dry_run else chosen:
-        delete_folder(inventory, kept)
+    if not dry_run:
+        for kept in chosen:
+            delete_folder(inventory, kept)
     lines = [f"{'would delete' if dry_run else 'deleted'} {kept.name}, whose files {kept.meaning}" for kept in chosen]
     data = {"dry_run": dry_run, "folders": list(map(_as_data, chosen))}
     return _finish(inventory, listing, data, lines or ["no node has kept files"], as_json, False)
