@@ -7,13 +7,18 @@ config=$1 TLS=${2:-}
 scripts=${0%/*}
 . "$config/node.env"
 shared=${config%/*}/$KIND
-. "$scripts/load.sh"
+# The usual check needs only these scripts, and reading the others would be a part of a node's idle cost.
+for script in common sentinel forgotten watcher stale_votes; do
+    # shellcheck source=/dev/null
+    . "$scripts/$script.sh"
+done
 umask 077
 
 # What this check starts outlives it, and so writes to the container's log.
 log=/proc/1/fd/1
 [ -w "$log" ] || log=/dev/null
 restart_watcher() {
+    . "$scripts/load.sh"
     . "$RUN/variables"
     { say "$1" && start_watcher; } >> "$log" 2>&1
 }
@@ -34,12 +39,17 @@ esac
 if [ "$KIND" = sentinel ]; then
     tune_sentinel || exit
     server=$(server_processes)
-    [ -z "${HOSTS:-}" ] || run_job watch_quorum >> "$log" 2>&1
+    task_state watch_quorum
+    if [ -n "${HOSTS:-}" ] && [ "$state" != running ]; then
+        . "$scripts/load.sh"
+        run_job watch_quorum >> "$log" 2>&1
+    fi
     ! keeps_stale_votes || run_job watch_stale_votes >> "$log" 2>&1
     exit 0
 fi
 
 if [ ! -e "$RUN/variables" ]; then
+    . "$scripts/load.sh"
     . "$scripts/earlier_release.sh"
     ! end_earlier_loops || restart_watcher "this node was started by an earlier release: starting the watcher of the current one"
     exit 0
