@@ -24,7 +24,7 @@ from topologies.plan.config_files import CONFIG, shared_files
 from topologies.servers.node_connections import Fleet
 from topologies.throwaway import stack as throwaway
 
-RELEASES = {"0.4": "da0b7378", "0.5": "db58cc28"}
+RELEASES = {"0.4": "da0b7378", "0.5": "db58cc28", "0.7": "29196000"}
 REDIS, VALKEY = {"name": "redis", "version": "8.8"}, {"name": "valkey", "version": "9.1"}
 ON_VALKEY = pytest.param(VALKEY, id="valkey", marks=pytest.mark.full)
 on_both_engines = pytest.mark.parametrize("engine", [pytest.param(REDIS, id="redis"), ON_VALKEY])
@@ -252,7 +252,9 @@ def test_a_crash_and_a_handover_with_busybox(create, held, engine, topology, tmp
 
 
 @in_rotation_on_redis
-@pytest.mark.parametrize(("release", "topology"), [("0.4", "replication"), ("0.4", "cluster"), ("0.5", "sentinel")])
+@pytest.mark.parametrize(
+    ("release", "topology"), [("0.4", "replication"), ("0.4", "cluster"), ("0.5", "sentinel"), ("0.7", "sentinel")]
+)
 def test_running_nodes_of_earlier_releases_get_the_current_supervisor(create, release, topology, tmp_path_factory, monkeypatch):
     folder = check_out(RELEASES[release], tmp_path_factory.mktemp("release")) / "topologies/node"
     monkeypatch.setattr(
