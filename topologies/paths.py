@@ -13,8 +13,8 @@ PARAMETER_LISTS = PACKAGE / "node" / "parameters"
 """For each engine version, the parameters that its server knows."""
 COMMAND_LISTS = PACKAGE / "node" / "commands"
 """For each engine version, the commands that its server knows."""
-GUIDES = PACKAGE / "guides" if (PACKAGE / "guides").is_dir() else PROJECT_FOLDER / "docs" / "guide"
-"""The guides of the manual, of which a wheel has a copy."""
+MANUAL = PACKAGE / "manual" if (PACKAGE / "manual").is_dir() else PROJECT_FOLDER
+"""The folder with docs/, SECURITY.md and CHANGELOG.md, of which a wheel has a copy."""
 CLIENT_DOCKERFILE = PACKAGE / "docker" / "images" / "client.Dockerfile"
 """Builds the image for clients and agents where this package is installed without its repository."""
 

@@ -1,11 +1,13 @@
 import ast
 import re
+import tomllib
 
 import pytest
 
-from topologies.commands.manual import main
+from tests.unit.docs.test_pages import BLOCK, LINK
+from topologies.commands.manual import PAGES, find_pages, main
 from topologies.errors import UsageError
-from topologies.paths import PACKAGE
+from topologies.paths import PACKAGE, PROJECT_FOLDER
 
 SOURCES = [path.read_text() for path in PACKAGE.rglob("*.py")]
 
@@ -25,5 +27,26 @@ def test_no_error_names_a_file_of_the_checkout():
 
 
 def test_an_unknown_page_gets_the_list():
-    with pytest.raises(UsageError, match="use one of applications, backup"):
+    with pytest.raises(UsageError, match=", backup, "):
         main("../limits")
+
+
+@pytest.mark.parametrize("page", find_pages())
+def test_every_link_of_a_printed_page_names_a_page_that_can_be_printed(page, capsys):
+    main(page)
+    prose = BLOCK.sub("", capsys.readouterr().out)
+    targets = {link.partition("#")[0].removesuffix(".md") for link in LINK.findall(prose)}
+    assert targets - {""} <= find_pages().keys()
+
+
+def test_the_target_of_a_link_is_accepted_as_it_is_printed(capsys):
+    main("guarantees.md#how-long-writes-stop")
+    assert "# Guarantees\n" in capsys.readouterr().out
+
+
+def test_each_page_has_a_name_of_its_own_and_is_in_the_wheel():
+    files = [file for pattern in PAGES for file in PROJECT_FOLDER.glob(pattern)]
+    assert len(find_pages()) == len(files)
+    wheel = tomllib.loads((PROJECT_FOLDER / "pyproject.toml").read_text())["tool"]["hatch"]["build"]["targets"]["wheel"]
+    for top in {pattern.partition("/")[0] for pattern in PAGES}:
+        assert wheel["force-include"][top] == f"topologies/manual/{top}"
