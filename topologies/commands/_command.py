@@ -19,6 +19,7 @@ from typing import Annotated, Any, NoReturn
 import typer
 
 from topologies import remedies
+from topologies.commands._help import hide_types
 from topologies.commands._log import add_verbose_option, log_file, masked, set_verbose, start_log
 from topologies.commands._output import make_console as make_console  # noqa: PLC0414 - commands import it from here
 from topologies.commands._output import print_json as print_json  # noqa: PLC0414
@@ -188,6 +189,7 @@ def as_command(command: Callable[..., Any] | typer.Typer) -> Any:
     _add_project_options(found)
     add_verbose_option(found)
     hide_former_spellings(found)
+    hide_types(found)
     for inner in getattr(found, "commands", {}).values():  # typer would cut the first sentence off at the end of the line
         inner.short_help = inner.get_short_help_str(limit=sys.maxsize)
     return found

@@ -32,12 +32,14 @@ GROUPS = {
         ),
         "down": Listed("Take a stack down; its data is kept.", ("--stack shop", "shop.yaml --data delete")),
         "doctor": Listed("Show what this machine lacks.", ("--json",)),
-        "manual": Listed("Print a guide of the manual.", ("backup",)),
+        "manual": Listed("Print a page of the manual.", ("backup",)),
         "hosts": Listed("Check the Docker hosts of a stack, and join them.", ("check --stack shop", "join --stack shop")),
     },
     "Connect": {
         "connection": Listed("Show how applications connect.", ("--stack cluster", "--stack cluster --env --inside")),
-        "compose": Listed("Lead a service of a Compose project to a stack.", ("--stack shop", "--stack shop --service cache")),
+        "compose": Listed(
+            "Replace the Redis of a Compose project with a stack.", ("--stack shop", "--stack shop --service cache")
+        ),
         "cli": Listed("Open redis-cli or valkey-cli on a node.", ("--stack cluster", "--stack cluster INFO replication")),
     },
     "Observe": {
@@ -50,7 +52,7 @@ GROUPS = {
         "alerts": Listed(
             "List, test and silence the alerts of a stack.", ("list --stack cluster", "test --stack cluster", "silence 2h")
         ),
-        "drift": Listed("Show the settings of a running stack that differ from its spec.", ("--stack cluster",)),
+        "drift": Listed("Show where a running stack differs from its spec.", ("--stack cluster",)),
         "advise": Listed("Find out what to change in a running stack.", ("--stack cluster",)),
         "metrics-config": Listed("Write the configuration of your own Prometheus.", ("--stack cluster",)),
     },
@@ -59,14 +61,14 @@ GROUPS = {
         "promote": Listed("Move the writes to a standby at a second site.", ("--stack shop-dr", "--stack shop-dr --accept-loss")),
         "reshard": Listed("Move slots between shards.", ("--stack cluster --dry-run", "--stack cluster")),
         "rotate": Listed("Replace passwords and certificates without downtime.", ("passwords --stack cluster --grace 1h",)),
-        "repair": Listed("Find out what is wrong with the running servers, and repair it.", ("--stack cluster --dry-run",)),
-        "pulumi": Listed("Run Pulumi itself, with the same backend and passphrase.", ("stack ls",)),
-        "recover": Listed("Repair an interrupted or outdated Pulumi state.", ("--stack cluster",)),
+        "repair": Listed("Repair the roles and slots of the running servers.", ("--stack cluster --dry-run",)),
+        "pulumi": Listed("Run Pulumi with the same backend and passphrase.", ("stack ls",)),
+        "recover": Listed("Repair Pulumi's state after an interruption.", ("--stack cluster",)),
     },
     "Move data": {
         "backup": Listed("Make, list, verify and prune backups.", ("create --stack cluster", "list --stack cluster")),
         "restore": Listed(
-            "Bring back the data of a backup, or of a point in time.",
+            "Bring back the data of a backup or a point in time.",
             ("--stack cluster --accept-loss", "--stack cluster --at 2026-05-04T12:00:00Z --into copy"),
         ),
         "archive": Listed(
@@ -94,9 +96,7 @@ GROUPS = {
         "verify": Listed(
             "Test that a stack does what its spec declares.", ("--stack cluster", "shop.yaml --drill crash-primary")
         ),
-        "drill": Listed(
-            "Break a running stack under load, and report what it cost.", ("list", "run crash-primary --stack cluster")
-        ),
+        "drill": Listed("Break a stack under load, and report what it cost.", ("list", "run crash-primary --stack cluster")),
         "run": Listed(
             "Run your tests against a sandbox, with faults.",
             ("shop.yaml -- npm test", "sentinel --fault crash-primary -- pytest"),
@@ -106,8 +106,6 @@ GROUPS = {
     },
 }
 COMMANDS = {name: listed for group in GROUPS.values() for name, listed in group.items()}
-EVERYDAY = ("init", "up", "connection", "status", "logs", "cli", "drill", "backup", "restore", "ls", "down", "doctor")
-"""The overview describes these, in the order in which a new user needs them. It only names the others."""
 
 
 class Commands(TyperGroup):
@@ -118,16 +116,10 @@ class Commands(TyperGroup):
         self.commands = {name: TyperCommand(name, help=listed.summary) for name, listed in COMMANDS.items()}
 
     def format_commands(self, _ctx: Any, formatter: Any) -> None:
-        with formatter.section("Commands"):
-            formatter.write_dl([(name, COMMANDS[name].summary) for name in EVERYDAY])
-        with formatter.section("More commands, each with its own --help"):
-            formatter.write_dl(
-                [
-                    (title, ", ".join(name for name in group if name not in EVERYDAY))
-                    for title, group in GROUPS.items()
-                    if group.keys() - EVERYDAY
-                ]
-            )
+        width = max(map(len, COMMANDS))
+        for title, group in GROUPS.items():
+            with formatter.section(title):
+                formatter.write_dl([(name.ljust(width), listed.summary) for name, listed in group.items()])
 
     def resolve_command(self, ctx: Any, args: list[str]) -> Any:
         name, listed, rest = super().resolve_command(ctx, args)

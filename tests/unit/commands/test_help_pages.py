@@ -11,6 +11,8 @@ FLAWS = {
     "usage lines in a docstring run together": r"usage: .*",
     "the summary of a subcommand is cut off": r"(?m)^  [a-z-]+  .*\.\.\.$",
     "brackets or dots are doubled": r"Usage: .*(?:\[\[|\.\.\.\}\.\.\.)",
+    "a type is shown": r"(?m)^  \S.* <.+>",
+    "a limit is a formula": r"\bx[<>]=?\d",
 }
 
 

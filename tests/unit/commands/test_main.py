@@ -1,7 +1,6 @@
 """The command `redis-topologies`: its overview is true, its examples can be typed, its messages name its own commands."""
 
 import os
-import re
 import shlex
 import subprocess
 import sys
@@ -11,7 +10,7 @@ import pytest
 
 from topologies import PROGRAM, __version__
 from topologies.commands._command import exit_code
-from topologies.commands.main import COMMANDS, EVERYDAY, app, load
+from topologies.commands.main import COMMANDS, GROUPS, app, load
 from topologies.errors import ExitCode
 from topologies.paths import PROJECT_FOLDER
 
@@ -54,8 +53,9 @@ def test_the_version_is_that_of_the_package(capsys: pytest.CaptureFixture[str]) 
     assert capsys.readouterr().out == f"{PROGRAM} {__version__}\n"
 
 
-def test_the_overview_describes_the_everyday_commands_and_names_all_others(capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_overview_describes_each_command_in_its_group(capsys: pytest.CaptureFixture[str]) -> None:
     assert exit_code(app, ["--help"], PROGRAM) == ExitCode.OK
-    *_, first, rest = capsys.readouterr().out.split("\n\n")
-    assert re.findall(r"^  (\S+)", first, re.MULTILINE) == list(EVERYDAY)
-    assert {*re.findall(r"[a-z-]+", rest)} & COMMANDS.keys() == COMMANDS.keys() - EVERYDAY
+    sections = capsys.readouterr().out.split("\n\n")[-len(GROUPS) :]
+    for section, (title, group) in zip(sections, GROUPS.items(), strict=True):
+        described = " ".join(f"{name} {listed.summary}" for name, listed in group.items())
+        assert section.split() == f"{title}: {described}".split()
