@@ -41,6 +41,7 @@ nav:
       - Choose a topology: guide/choosing.md
       - Engines and modules: guide/engines.md
       - Disks, laptops, proxies: guide/machine.md
+      - How a failover works: guide/failover.md
       - Guarantees: guarantees.md
       - Limits: limits.md
       - TLS: guide/tls.md
@@ -58,6 +59,7 @@ nav:
       - Recipes and workloads: guide/applications.md
   - Operate it:
       - When something is wrong: guide/trouble.md
+      - When a host is lost: guide/lost-host.md
       - Known bugs: known-bugs.md
       - Monitoring: guide/monitoring.md
       - Notifications: guide/notifications.md

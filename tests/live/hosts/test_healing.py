@@ -124,7 +124,8 @@ def test_the_nodes_of_a_host_that_stays_away_are_recreated_and_the_host_can_retu
         return "" if "for more than 30 s" in said[-1] else said[-1]
 
     wait_until("the end of the grace period", not_yet, HANG_SECONDS, 1)
-    (shown,) = (example.shown for example in examples_in(ROOT / "docs/guide/hosts.md") if "--if-due" in example.commands[0])
+    examples = examples_in(ROOT / "docs/guide/lost-host.md")
+    (shown,) = (example.shown for example in examples if "--if-due" in example.commands[0])
     assert missing_lines(shown.replace("10 min", "30 s"), "\n".join(said)) == []
     assert set(stack.access().inventory.docker_hosts) == {"a", "b"}
     machines.tell("restart", "3")
