@@ -59,7 +59,8 @@ def carrying_specs():
 def docker_objects(stack):
     """What tells the stack's containers, network and volumes from replaced or restarted ones."""
     containers = {found.name: (found.id, found.attrs["State"]["StartedAt"]) for found in stack.containers()}
-    return containers, stack.volumes(), engine().api.inspect_network(f"redis-{stack.name}")["Id"]
+    network = engine().api.inspect_network(f"redis-{stack.name}")["Id"]
+    return {**containers, "volumes": stack.volumes(), "network": network}
 
 
 def assert_up_replaces_nothing(stack):

@@ -8,6 +8,7 @@ from tests.drills.drilling import journal_of, run_drill
 from tests.live.harness import throw_away_stack
 from tests.live.ledger import SURVIVES_KILL
 from tests.live.other_engine import other_engine
+from tests.live.releases import check_out, up_with
 from topologies.plan.nodes import CLIENT_IMAGE
 from topologies.servers.application_client import application_client
 
@@ -35,6 +36,18 @@ def stack(client, request, tmp_path_factory):
 
 def test_a_second_up_changes_nothing(stack):
     stack.up("--expect-no-changes", "--diff").ok()
+
+
+@pytest.mark.usefixtures("client")
+def test_a_stack_of_release_0_7_keeps_its_containers(tmp_path, pytestconfig):
+    """They have no revision, so it matters how this engine reads their settings back."""
+    spec = SPEC | {"limits": {"files": 15000}, "labels": {"team": "shop"}, "passwordless_login": True}
+    (tmp_path / "release").mkdir()
+    with throw_away_stack("engine-release", spec, tmp_path, pytestconfig) as earlier:
+        up_with(check_out("29196000", tmp_path / "release"), earlier)
+        before = {name: earlier.container(name).id for name in ("node-1", "backup-agent")}
+        earlier.up().ok()
+        assert {name: earlier.container(name).id for name in before} == before
 
 
 def test_it_verifies(client, stack):

@@ -13,7 +13,7 @@ CACHE = {"topology": "sentinel", "replicas": 1, "persistence": {"policy": "none"
 MISREAD = {
     "docker:index/container:Container": {"user": "0999", "hostname": "other", "stopTimeout": 1, "sysctls": {"a": "b"}},
     "docker:index/network:Network": {"driver": "other", "internal": True, "ipamConfigs": [{"subnet": "10.0.0.0/8"}]},
-    "docker:index/volume:Volume": {"name": "other", "driverOpts": {"a": "b"}},
+    "docker:index/volume:Volume": {"driver": "other", "driverOpts": {"a": "b"}},
 }
 """What another provider or Docker engine might read back. The provider replaces a resource for each of these."""
 
