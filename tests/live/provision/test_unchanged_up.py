@@ -54,14 +54,14 @@ def test_the_new_image_of_a_tag_reaches_the_nodes_through_their_gates(make, requ
     )
     written = fill(stack.access(), "before")
     base = engine().containers.create(f"{repository}:1")
-    newer = base.commit(repository, "1", changes=["LABEL newer=yes"])
+    newer = base.commit(repository, "1", changes=["LABEL newer=yes", "WORKDIR /tmp", "USER redis", "ENV NEWER=yes"])
     base.remove(v=True)
 
     stack.up().ok()
 
     assert {stack.container(name).attrs["Image"] for name in ("node-1", "node-2")} == {newer.id}
     assert lost(stack.access(), written) == []
-    stack.preview("--expect-no-changes").ok()
+    assert_up_replaces_nothing(stack)  # the provider reads the image's own settings back
 
 
 def test_plain_pulumi_repairs_stopped_containers_also_without_their_network(make):
