@@ -15,6 +15,7 @@ from topologies.servers.connect import open_client
 from topologies.servers.timeouts import Timeouts
 from topologies.spec.fields.stack import Spec
 from topologies.spec.ports_and_subnets import DATA_PORT, SENTINEL_PORT
+from topologies.stack.inventory import Access
 from topologies.throwaway.stack import throwaway_stack
 from topologies.util.waiting import retry
 
@@ -36,6 +37,8 @@ class Target:
     guide: str
     password: str = ""
     endpoint: str | None = None
+    access: Access | None = None
+    """Only a stack of ours has one."""
 
     def connect(self, address: str, port: int = DATA_PORT, seconds: float = 1) -> Any:
         user, timeouts = "admin" if self.password else None, Timeouts(CONNECT_SECONDS, seconds)
@@ -60,14 +63,15 @@ def our_stack(spec: Mapping[str, Any]) -> Iterator[Target]:
             guide=(inventory.sentinels or inventory.data_nodes)[-1].address,
             password=stack.access.credentials.password("admin"),
             endpoint=next((entry.address for entry in inventory.endpoints), None),
+            access=stack.access,
         )
 
 
 @contextmanager
-def plain_servers(fields: Mapping[str, Any]) -> Iterator[Target]:
+def plain_servers(fields: Mapping[str, Any], *, name: str = "bench-plain", address_index: int | None = None) -> Iterator[Target]:
     """The same image, timeouts, persistence and restart policy; no lag limit, which would make them slower."""
     spec = Spec.model_validate(fields)
-    plan = make_plan(spec, f"bench-plain-{spec.topology}", addressing(ADDRESS_INDEX[spec.topology]))
+    plan = make_plan(spec, f"{name}-{spec.topology}", addressing(address_index or ADDRESS_INDEX[spec.topology]))
     containers = {node.announced_address: node.container for node in plan.data_nodes}
     first, second, *_ = containers  # redis-cli makes the first nodes primaries
     guide = plan.sentinels[0].announced_address if plan.sentinels else second
