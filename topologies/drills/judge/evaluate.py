@@ -128,7 +128,7 @@ class RepetitionJudge:
         self._quality = HistoryQuality()
         self._ledger = WriteLedger()
         self._lost = LostWrites(self._ledger, self._quality)
-        self._unavailability = Unavailability()
+        self._unavailability = Unavailability(criteria.slots_move)
         self._stale = StaleReads()
         self._split_brain = SplitBrain(criteria.slots_move)
         self._one_primary = OnePrimary(criteria.shards, criteria.nodes)

@@ -1,5 +1,6 @@
 """For how long did each shard refuse writes, and what took so long?"""
 
+from collections import defaultdict
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
@@ -65,9 +66,16 @@ class _Writes:
 
 
 class Unavailability(SinglePassChecker):
-    """Takes in writes, faults and role changes."""
+    """Takes in writes, faults and role changes.
 
-    def __init__(self) -> None:
+    A lane counts for the shard that had its slot at first. Once slots have moved, some lanes of a shard can go on while the
+    others are refused. The outages of a shard are then those of its worst client.
+    """
+
+    def __init__(self, slots_move: bool = False) -> None:
+        self._slots_move = slots_move
+        self._shard_of_node: dict[str, int] = {}
+        self._client_outages: defaultdict[tuple[Place, int], list[Outage]] = defaultdict(list)
         self._hit: set[int] = set()
         self._side_of_client: dict[int, str] = {}
         self._place_of_lane: dict[int, Place] = {}
@@ -115,14 +123,33 @@ class Unavailability(SinglePassChecker):
             self._first_start = operation.start
         if operation.outcome == "ok":
             writes.times.acknowledge(operation.end)
+            if operation.node is not None:
+                self._note_node(operation.node, place.shard)
             waiting = self._waiting_clients.pop(operation.client, None)
             if waiting is not None:
                 since, waited_at = waiting
                 self._slowest[waited_at] = max(self._slowest.get(waited_at, 0), operation.end - since)
+                self._client_outages[waited_at, operation.client].append(Outage(since, operation.end, refused=1))
         else:
             writes.times.refuse(operation.start, operation.end)
             if self.injected is not None:
                 self._waiting_clients.setdefault(operation.client, (operation.start, place))
+
+    def _note_node(self, node: str, shard: int) -> None:
+        """A node that serves the lanes of two shards shows a slot migration, also one that the drill was not told of."""
+        if self._shard_of_node.setdefault(node, shard) != shard:
+            self._slots_move = True
+
+    def _outages_since_fault(self, place: Place) -> list[Outage]:
+        of_shard = [outage for outage in self._writes[place].times.outages() if not self._began_before_fault(outage)]
+        if not self._slots_move:
+            return of_shard
+        by_client = {client: list(outages) for (where, client), outages in self._client_outages.items() if where == place}
+        for client, (since, where) in self._waiting_clients.items():
+            if where == place:
+                by_client.setdefault(client, []).append(Outage(since, None, refused=1))
+        until = self._observed_until
+        return max([of_shard, *by_client.values()], key=lambda outages: sum(outage.seconds(until) for outage in outages))
 
     @property
     def _observed_until(self) -> int:
@@ -138,7 +165,7 @@ class Unavailability(SinglePassChecker):
     def _window(self, place: Place, slowest: int) -> ShardWindow:
         writes, until, fault = self._writes[place], self._observed_until, self.injected
         all_outages = writes.times.outages()
-        outages = [outage for outage in all_outages if not self._began_before_fault(outage)]
+        outages = self._outages_since_fault(place)
         longest = max(outages, key=lambda outage: outage.seconds(until), default=None)
         gap_from = fault if fault is not None else (self._first_start or 0)
 
