@@ -80,6 +80,8 @@ nav:
       - Compare data: guide/digest.md
   - Prove it:
       - Drills: guide/drills.md
+      - Write your own drill: guide/own-drills.md
+      - Drill any Redis: guide/any-redis.md
       - Verify, and find drift: guide/verify.md
   - Reference:
       - Spec: guide/spec.md
