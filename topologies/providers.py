@@ -403,7 +403,8 @@ class GateProvider(_Provider):
         return CheckResult(kept, [])
 
     def create(self, props: dict[str, Any]) -> CreateResult:
-        _pass_gate(props)
+        if _is_due(props):
+            _pass_gate(props)
         return CreateResult(id_=f"gate-{props['node']}", outs=props)
 
     def diff(self, _id: str, _olds: dict[str, Any], _news: dict[str, Any]) -> DiffResult:
@@ -420,14 +421,12 @@ def _is_due(gate: dict[str, Any]) -> bool:
 
 
 def _pass_gate(gate: dict[str, Any]) -> None:
-    if not _is_due(gate):
-        return
     from topologies.operations.converge.replacement_gate import await_turn  # noqa: PLC0415
     from topologies.stack.inventory import NodeEntry  # noqa: PLC0415
     from topologies.stack.pulumi_cli.parent_process import end_with_parent  # noqa: PLC0415
 
     end_with_parent()
-    name, known = gate["node"], _not_in_state[gate["container"]]
+    name, known = gate["node"], _not_in_state.get(gate["container"], {})
     if not known.get("stack"):
         raise CheckFailed(f"{name} is replaced only in an update of the whole stack; run `pulumi up` without --target")
     stack = json.loads(known["stack"])

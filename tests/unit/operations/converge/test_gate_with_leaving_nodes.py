@@ -91,7 +91,7 @@ def gate(monkeypatch: pytest.MonkeyPatch) -> Gate:
         surge = [{**node, "host_port": 1} for node in leaving if node["member"] == 3] if declared.spec["change"]["surge"] else []
         stack = {"inventory": declared.model_dump(), "credentials": {"app": "x"}, "leaving": leaving, "surge": surge, "image": ""}
         provider = GateProvider()
-        inputs = provider.check({}, {"node": name, "revision": "2", "stack": json.dumps(stack)}).inputs
+        inputs = provider.check({}, {"node": name, "container": name, "is_due": True, "stack": json.dumps(stack)}).inputs
         provider.update("gate", {}, inputs)
         return asked
 

@@ -27,32 +27,36 @@ PROPS: dict[str, Any] = {
 }
 
 
-def test_a_gate_is_gone_through_only_when_something_replaces_its_container() -> None:
-    gate = GateProvider()
-    known = {"node": "node-1-1", "revision": "1"}
-    assert gate.create(known).id == "gate-node-1-1"
-    assert not gate.diff("gate-node-1-1", {**known, "inventory": {"nodes": ["of an earlier release"]}}, known).changes
-    assert gate.diff("gate-node-1-1", known, {**known, "revision": "2"}).changes
+def checked(node: str, **inputs: Any) -> dict[str, Any]:
+    """The inputs of a gate that Pulumi keeps."""
+    return GateProvider().check({}, {"node": node, "container": f"redis-shop-{node}", **inputs}).inputs
+
+
+def test_a_gate_runs_exactly_when_it_is_due_whatever_the_state_says() -> None:
+    """An interrupted update keeps the open gate in the state, and the container as it was."""
+    gate, of_earlier_release = GateProvider(), {"node": "node-1-1", "revision": "1"}
+    kept = checked("node-1-1", is_due=True, stack="{}")
+    assert gate.diff("gate-node-1-1", kept, kept).changes
+    kept = checked("node-1-1", is_due=False)
+    assert not gate.diff("gate-node-1-1", of_earlier_release, kept).changes
+    assert not gate.diff("gate-node-1-1", of_earlier_release, of_earlier_release).changes
+    assert gate.create(kept).id == "gate-node-1-1"
 
 
 def test_a_gate_knows_the_stack_and_keeps_nothing_of_it_in_the_state(monkeypatch: pytest.MonkeyPatch) -> None:
     seen: list[tuple[Access, str]] = []
     monkeypatch.setattr(replacement_gate, "await_turn", lambda access, name, *_: seen.append((access, name)))
-    stack = json.dumps({**PROPS, "surge": [], "image": ""})
     gate = GateProvider()
-    inputs = gate.check({}, {"node": "node-1-1", "revision": "2", "stack": stack}).inputs
-    assert inputs == {"node": "node-1-1", "revision": "2"} == gate.update("gate-node-1-1", {}, inputs).outs
-    inputs = gate.check({}, {"node": "node-1-2", "revision": "3", "stack_of": "2"}).inputs
-    assert inputs == {"node": "node-1-2", "revision": "3"} == gate.update("gate-node-1-2", {}, inputs).outs
+    kept = checked("node-1-1", is_due=True, stack=json.dumps({**PROPS, "surge": [], "image": ""}))
+    assert kept == {"node": "node-1-1", "container": "redis-shop-node-1-1"} == gate.update("gate-node-1-1", {}, kept).outs
+    gate.create(checked("node-1-2", is_due=True, stack_of="redis-shop-node-1-1"))
     assert [(access.inventory.stack, name) for access, name in seen] == [("shop", "node-1-1"), ("shop", "node-1-2")]
 
 
 @pytest.mark.parametrize("inputs", [{}, {"stack_of": "of a gate that is no target"}])
 def test_a_gate_that_does_not_know_the_stack_stays_shut(inputs: dict[str, Any]) -> None:
-    gate = GateProvider()
-    kept = gate.check({}, {"node": "node-1-1", "revision": "4", **inputs}).inputs
     with pytest.raises(CheckFailed, match="without --target"):
-        gate.update("gate-node-1-1", {}, kept)
+        GateProvider().update("gate-node-1-1", {}, checked("node-1-1", is_due=True, **inputs))
 
 
 @pytest.mark.parametrize(
@@ -75,21 +79,6 @@ def test_a_node_that_hangs_with_the_only_copy_in_memory_is_not_replaced(
     )
     reason = replacement_gate.unknown_loss(cast(Containers, containers), "node-1")
     assert ("node-1 runs but does not answer" in str(reason)) == is_kept
-
-
-def test_a_gate_is_open_without_a_container() -> None:
-    gate = GateProvider()
-    kept = gate.check({}, {"node": "node-1-2", "revision": "5", "is_missing": True}).inputs
-    assert gate.update("gate-node-1-2", {}, kept).outs == kept == {"node": "node-1-2", "revision": "5"}
-
-
-def test_a_gate_that_was_opened_for_nothing_is_gone_through_again() -> None:
-    """An interrupted update keeps the open gate in the state, and the container as it was."""
-    gate = GateProvider()
-    kept = gate.check({}, {"node": "node-1-1", "revision": "6", "stack": "{}", "is_due": True}).inputs
-    assert gate.diff("gate-node-1-1", kept, kept).changes
-    kept = gate.check({}, {"node": "node-1-1", "revision": "6", "stack": "{}"}).inputs
-    assert not gate.diff("gate-node-1-1", kept, kept).changes
 
 
 def test_what_a_refresh_noted_asks_for_an_update(monkeypatch: pytest.MonkeyPatch) -> None:

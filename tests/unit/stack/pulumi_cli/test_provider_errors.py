@@ -26,7 +26,7 @@ def sdk():
 
 def test_a_refusal_is_its_sentence(sdk):
     request = provider_pb2.UpdateRequest()
-    request.news.update({"__provider": serialize_provider(providers.GateProvider()), "node": "node-1", "revision": "1"})
+    request.news.update({"__provider": serialize_provider(providers.GateProvider()), "node": "node-1", "container": "1"})
     with pytest.raises(grpc.RpcError) as failure:
         sdk.Update(request)
     assert "Traceback" not in failure.value.details()
