@@ -291,7 +291,7 @@ class Game:
         """Follow the advice, and look at the result; returns whether `status` is ok."""
 
         def type_(advice: Advice) -> Ran:
-            line = self._last_restore() if advice.command.endswith("--abandon") else advice.command
+            line = self._last_restore() if "--abandon" in advice.command else advice.command
             return self._session.type(line, None if advice.gives_up_data else "stop", was_advised=True)
 
         end = follow_advice(self._session.status, type_, time.sleep, [site.name for site in self._sites.all])

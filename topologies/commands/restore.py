@@ -3,7 +3,7 @@
 --stack names the stack whose backups are used, and --into the stack that gets the data (default: the same). The target must be
 empty, unless --accept-loss is given. With --shards it must have so many shards; a stack that does not exist is created with them.
 --rebuild first creates nodes that are gone with their volumes. After an interruption, the same command continues; --abandon
-opens the stack instead, with the data that it holds.
+opens the stack instead, with the data that it holds; after a copy key by key, that needs --accept-loss.
 """
 
 import time
@@ -17,7 +17,7 @@ from topologies.backup.job.run_job import JobContainer, run_job
 from topologies.backup.repository.catalogue import LATEST
 from topologies.backup.repository.manifest import Manifest, gaps
 from topologies.backup.restore.by_files import FileRestoreResult, choose_backup
-from topologies.backup.restore.compatibility import require_restorable
+from topologies.backup.restore.compatibility import require_restorable, require_shard
 from topologies.backup.restore.digest_check import not_compared
 from topologies.backup.restore.into_running_stack import abandon, restore
 from topologies.backup.restore.options import Proof, RestoreOptions
@@ -98,7 +98,7 @@ def main(
     receiver = stack.project.stack(to) if to else stack
     receiver.locks.require_no_rival(RESTORE)
     if give_up:
-        _abandon(stack, as_json)
+        _abandon(stack, replace, as_json)
     elif at is not None:
         if shards is not None:
             require_shards(receiver.access().inventory, shards)
@@ -113,6 +113,8 @@ def main(
         target = current_access(receiver)
         if shards is not None:
             require_shards(target.inventory, shards)
+        if shard is not None:
+            require_shard(target.inventory, shard)
         proof: Proof = "none" if open_early else "digest" if compare_digest else "files"
         report = make_console(stderr=True).print
         with closing(JobContainer()) as job:
@@ -130,7 +132,7 @@ def main(
 
 
 GOES_WITH: dict[str, set[str]] = {
-    "--abandon": set(),
+    "--abandon": {"--accept-loss"},
     "--at": {"--into", "--accept-loss", "--shards", "--rebuild", "--owner"},
     "--shard": {"--backup", "--into", "--accept-loss", "--rebuild", "--open-early", "--compare-digest"},
     "--compare-digest": {"--backup", "--into", "--accept-loss", "--rebuild", "--shard", "--shards"},
@@ -146,8 +148,8 @@ def _refuse_combinations(given: set[str]) -> None:
             raise UsageError(f"{option} does not go together with {', '.join(sorted(extra))}")
 
 
-def _abandon(stack: Stack, as_json: bool) -> None:
-    opened = abandon(stack.access())
+def _abandon(stack: Stack, accepts_loss: bool, as_json: bool) -> None:
+    opened = abandon(stack.access(), accepts_loss=accepts_loss)
     if as_json:
         print_json({"stack": stack.name, "opened": opened})
     else:

@@ -21,6 +21,8 @@ MOMENT = "archive-"
 """How the name begins for a point in time. The second follows."""
 FILES = "files-"
 """How the name begins for the files of `replay`."""
+KEYS = "keys-of-"
+"""How the name begins for a backup that is copied key by key. The name of the backup follows."""
 CHECK = "last-look-before-"
 """How the name begins while applications are locked out to see whether they have written something. It was not given up."""
 NO_COPIES = ("-psync", "-sync")
@@ -35,6 +37,11 @@ def backup_to_come(source_stack: str) -> str:
 def is_given_up(name: str | None) -> bool:
     """Whether the data of a node that is closed for this restore may be replaced unasked: its user has agreed, or had none."""
     return name is not None and not name.startswith(CHECK)
+
+
+def is_copied_by_key(name: str | None) -> bool:
+    """Whether a closed node may hold only a part of any data: a copy key by key deletes the former keys first."""
+    return name is not None and name.startswith((FILES, MOMENT, KEYS))
 
 
 def is_for_migration(name: str | None) -> bool:

@@ -18,7 +18,7 @@ from topologies.docker.containers.node_containers import Containers
 from topologies.monitoring.operations import mark_operation
 from topologies.operations.converge.closed_nodes import closed_purposes, open_nodes, telling_what_stays_closed
 from topologies.operations.reshard.journal import discard_restored
-from topologies.servers.closed_for_restore import is_given_up
+from topologies.servers.closed_for_restore import KEYS, is_given_up
 from topologies.stack.inventory import Access
 from topologies.stack.lock import RESTORE, UPDATE
 from topologies.stack.stack import locks_of
@@ -32,7 +32,8 @@ def restore_by_copy(
     require_restorable(manifest, access.inventory)
     report("reading the backup out of the repository")
     with extracted(backups, manifest, manifest.shards, report, restoring=True) as contents:
-        return copy_into_closed_stack(access, contents, options.replace, manifest.id, say=report, within_up=options.within_up)
+        name = f"{KEYS}{manifest.id}"
+        return copy_into_closed_stack(access, contents, options.replace, name, say=report, within_up=options.within_up)
 
 
 def copy_into_closed_stack(

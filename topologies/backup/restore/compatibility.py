@@ -4,7 +4,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
 from topologies.backup.repository.manifest import Manifest, ShardRecord, gaps
-from topologies.errors import CheckFailed, HoldsData
+from topologies.errors import CheckFailed, HoldsData, UsageError
 from topologies.health.observing.observation import Observation
 from topologies.servers.capacity import Capacity, more_memory
 from topologies.servers.replies import Slots, format_slots
@@ -39,6 +39,12 @@ def require_restorable(manifest: Manifest, inventory: Inventory) -> None:
     """Raises CheckFailed when the backup is incomplete, or the target's engine cannot read it."""
     if problem := "; ".join(gaps(manifest)) or engine_problem(manifest, inventory):
         raise CheckFailed(f"{problem}. Nothing was changed")
+
+
+def require_shard(inventory: Inventory, shard: int) -> None:
+    """Raises UsageError when a stack has no shard with this number."""
+    if shard not in inventory.shards:
+        raise UsageError(f"stack {inventory.stack} has no shard {shard}; it has {', '.join(map(str, inventory.shards))}")
 
 
 def serving_primaries(observation: Observation, inventory: Inventory) -> dict[str, Slots]:

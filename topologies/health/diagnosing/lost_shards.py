@@ -7,11 +7,11 @@ from collections.abc import Collection, Sequence
 
 from topologies.health.diagnosing.problem_kinds import ProblemKind
 from topologies.health.diagnosing.problem_types import PlainProblem, Problem, StackState
-from topologies.health.observing.observation import Observation
+from topologies.health.observing.observation import Observation, abandon_advice
 from topologies.health.observing.shards import LiveShard, live_shards
 from topologies.health.observing.slots import cluster_slots
 from topologies.remedies import Advice, Remedy, by_hand
-from topologies.servers.closed_for_restore import CHECK, FILES, MOMENT, backup_to_come
+from topologies.servers.closed_for_restore import CHECK, FILES, KEYS, MOMENT, backup_to_come
 from topologies.stack.inventory import Inventory
 
 
@@ -58,14 +58,16 @@ def continued_restore(observation: Observation, inventory: Inventory, has_backup
 
     It names the shard if others are open, so that these keep their data.
     """
-    stack, name = inventory.stack, (observation.closed_nodes[0].closed_for or "").removeprefix(CHECK)
+    stack, name = inventory.stack, (observation.closed_nodes[0].closed_for or "").removeprefix(CHECK).removeprefix(KEYS)
+    if observation.is_standby:
+        return (abandon_advice(observation, when="because a standby takes no backup"),)
     source, is_backup = inventory.declared.restore_from, name[:1].isdigit()
     if source and name == backup_to_come(source.stack):
         return (Remedy.UP(stack),)
     # The nodes do not record whose backup they get.
     of_source = (Remedy.UP(stack, when="if it is the backup of `restore_from`"),) if source and is_backup else ()
     if not has_backups:
-        abandon = Remedy.ABANDON_RESTORE(stack, when="if the `replay` or `restore` cannot be repeated")
+        abandon = abandon_advice(observation, when="if the `replay` or `restore` cannot be repeated")
         return *of_source, by_hand("run the same `replay` or `restore` again"), abandon
     if name.startswith(MOMENT):
         return (Remedy.RESTORE(stack, "--at", name.removeprefix(MOMENT)),)

@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING
 
 from topologies.errors import Busy, NotOurs, ToolkitError, UsageError
 from topologies.health.observing.parameters import NEVER_SECONDS, SYNC_DELAY
-from topologies.remedies import Message, Remedy, advised, by_hand
-from topologies.servers.closed_for_restore import CHECK, closed_for, is_for_migration
+from topologies.remedies import Advice, Message, Remedy, advised, by_hand
+from topologies.servers.closed_for_restore import CHECK, closed_for, is_copied_by_key, is_for_migration
 from topologies.servers.node_connections import IDENTITY_PARAMETER, Fleet, Link, identity_problem
 from topologies.servers.replies import (
     NEVER_SYNCHRONISED,
@@ -266,6 +266,13 @@ class Observation:
             raise Busy(f"{action} has to wait: ", closed_reason(self))
 
 
+def abandon_advice(observation: Observation, when: str) -> Advice:
+    """The command that opens closed nodes with the data that they hold."""
+    if any(is_copied_by_key(node.closed_for) for node in observation.nodes):
+        return Remedy.ABANDON_RESTORE(observation.stack, "--accept-loss", when=when, gives_up="all keys that are not copied yet")
+    return Remedy.ABANDON_RESTORE(observation.stack, when=when)
+
+
 def closed_reason(observation: Observation) -> Message:
     """Explain which nodes are closed, why, and how to open them."""
     names, stack = ", ".join(node.name for node in observation.closed_nodes), observation.stack
@@ -276,7 +283,7 @@ def closed_reason(observation: Observation) -> Message:
     if is_for_migration(backups):
         ways = Remedy.MIGRATE(stack, when="to go on"), Remedy.ABANDON_MIGRATION(stack, when="to give it up")
         return advised(f"{closed}, because the {backups.replace('-', ' ', 2)} has not ended", *ways)
-    ways = by_hand("run the same restore again"), Remedy.ABANDON_RESTORE(stack, when="if you do not need it")
+    ways = by_hand("run the same restore again"), abandon_advice(observation, when="if you do not need it")
     return advised(f"{closed}, because the restore of {backups} has not ended", *ways)
 
 

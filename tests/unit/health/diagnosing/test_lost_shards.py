@@ -94,6 +94,7 @@ def test_an_unfinished_restore_of_one_shard_is_continued_for_that_shard_alone(cl
     [
         ("20261230T164900.971Z", [f"{RESTORE} --backup 20261230T164900.971Z"]),
         ("last-look-before-20261230T164900.971Z", [f"{RESTORE} --backup 20261230T164900.971Z"]),
+        ("keys-of-20261230T164900.971Z", [f"{RESTORE} --backup 20261230T164900.971Z"]),
         ("archive-1798649335", [f"{RESTORE} --at 1798649335"]),
         ("files-0123456789ab", ["", RESTORE]),
     ],
@@ -112,6 +113,7 @@ def test_an_unfinished_restore_is_continued_with_the_data_that_was_chosen(closed
         ("backup-of-old", False, [UP]),
         ("20261230T164900.971Z", True, [f"{RESTORE} --backup 20261230T164900.971Z", UP]),
         ("20261230T164900.971Z", False, [UP, "", f"{RESTORE} --abandon"]),
+        ("files-0123456789ab", False, ["", f"{RESTORE} --abandon --accept-loss"]),
         ("archive-1798649335", True, [f"{RESTORE} --at 1798649335"]),
     ],
 )

@@ -1,0 +1,78 @@
+"""A rehearsal uses the method of the real restore, and a copy key by key is not opened half done."""
+
+import json
+
+import pytest
+
+from tests.live.following import follow
+from tests.live.ledger import fill, lost, wait_until_durable
+from topologies.backup.job.protocol import Show
+from topologies.backup.job.run_job import run_job
+from topologies.backup.restore.by_copy import copy_into_closed_stack, restore_by_copy
+from topologies.backup.restore.options import RestoreOptions
+from topologies.backup.stack_backups import StackBackups
+from topologies.commands.replay import name_of
+from topologies.data.scratch_content import snapshot_file
+from topologies.errors import ExitCode
+from topologies.remedies import Remedy
+from topologies.spec.fields.backup import BackupSettings
+
+pytestmark = [pytest.mark.live, pytest.mark.full]
+
+SMALL = {"memory": {"maxmemory": "64mb"}, "replication": {"backlog": "8mb"}}
+
+
+def printed(stack, *words):
+    return json.loads(stack.script(*words, "--json").ok().output)
+
+
+def test_a_rehearsal_follows_the_slots_of_the_real_cluster(start):
+    stack = start({"topology": "cluster", **SMALL})
+    ledger = fill(stack.access(), "kept", 300)
+    wait_until_durable(stack.access())
+    even = printed(stack, "backup", "create")["id"]
+    stack.script("reshard", "--weights", "1=0.9").ok()
+    printed(stack, "backup", "create")
+
+    assert printed(stack, "backup", "rehearse")["method"] == "files"
+    assert printed(stack, "restore", "--accept-loss")["proven_by_files"]
+    assert lost(stack.access(), ledger) == []
+    rehearsed = printed(stack, "backup", "rehearse", even)
+    assert (rehearsed["method"], rehearsed["digest_keys"]) == ("keys", 300)
+
+
+def interrupt(line):
+    if line == "copying keys":
+        raise KeyboardInterrupt
+
+
+def test_an_interrupted_replay_is_opened_only_with_consent(start, tmp_path):
+    stack = start({"topology": "standalone", **SMALL})
+    access = stack.access()
+    former = fill(access, "former", 50)
+    log = tmp_path / "appendonly.aof"
+    log.write_bytes(b"*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1\r\n1\r\n")
+    files = [snapshot_file(log, "1")]
+    with pytest.raises(KeyboardInterrupt):
+        copy_into_closed_stack(access, files, True, name_of(files), say=interrupt)
+
+    stack.script("restore", "--abandon").failed(ExitCode.USAGE)
+
+    follow(Remedy.RESTORE_WITH_LOSS, stack.script("status").failed(ExitCode.MISSED), stack.env, having="--abandon").ok()
+    assert lost(access, former) == list(former.acknowledged)
+
+
+def test_an_interrupted_copy_of_a_backup_stays_closed_until_it_is_continued(start):
+    stack = start({"topology": "standalone", **SMALL})
+    access = stack.access()
+    ledger = fill(access, "kept", 50)
+    printed(stack, "backup", "create", "--no-digest")
+    backups = StackBackups(stack.name, BackupSettings(), access)
+    manifest = run_job(backups, Show("latest"))
+    with pytest.raises(KeyboardInterrupt):
+        restore_by_copy(backups, access, manifest, interrupt, options=RestoreOptions(replace=True))
+
+    stack.script("restore", "--abandon").failed(ExitCode.USAGE)
+
+    follow(Remedy.RESTORE, stack.script("status").failed(ExitCode.MISSED), stack.env, having=manifest.id).ok()
+    assert lost(access, ledger) == []
