@@ -14,7 +14,7 @@ from topologies.data.kept_folders import delete_folder, mark_merged, merge_folde
 from topologies.docker.state.state_guard import current_access
 from topologies.docker.volumes.kept_files import KeptFiles, KeptListing, list_kept_files
 from topologies.errors import CheckFailed, ExitCode, HoldsData, InvalidInput, UsageError
-from topologies.health.diagnosing.preconditions import require_primaries
+from topologies.health.diagnosing.preconditions import merge_refusal, require_primaries
 from topologies.health.observing.observation import observe_stack
 from topologies.operations.standby.site import Site, answering, other_site
 from topologies.remedies import Advice, Remedy, advised
@@ -152,17 +152,7 @@ def _writable_site(access: Access, kept: KeptFiles) -> Access:
     if observation.is_standby:
         other = other_site(access, Site(access).read(answering(observation)))
         if other is None:
-            raise CheckFailed(
-                f"stack {access.inventory.stack} is a standby, and its other site is managed elsewhere",
-                Remedy.DOCKER(
-                    _engine_of(access.inventory, kept),
-                    "cp",
-                    f"{kept.container}:{kept.path}",
-                    ".",
-                    then="load the files into an empty stack with `replay`",
-                ),
-                _discard(access.inventory, ()),
-            )
+            raise merge_refusal(access.inventory, kept, _engine_of(access.inventory, kept))
         access, observation = other.access, observe_stack(other.access)
         observation.require_no_standby("a merge")
     require_primaries(observation, access.inventory)

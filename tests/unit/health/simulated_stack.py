@@ -4,13 +4,15 @@ The commands are decided by the product's own pure functions. What servers and t
 """
 
 import random
+import re
 from dataclasses import dataclass, replace
 
 from tests.unit.observations import PERSISTENCE, observed, sentinel, server, silent
 from tests.unit.simulated_servers import SimulatedCluster
 from topologies.docker.volumes.node_volumes import Position, Volume
-from topologies.errors import CheckFailed
+from topologies.errors import CheckFailed, ToolkitError
 from topologies.health.diagnosing.lost_shards import lost_shards
+from topologies.health.diagnosing.preconditions import require_loadable
 from topologies.health.observing.blocked_nodes import BlockedNode
 from topologies.health.observing.facts import Facts
 from topologies.health.observing.observation import PLACEHOLDER, NodeState, Observation
@@ -69,6 +71,9 @@ class SimulatedStack:
             self.nodes[names[0]].follows = None
         self.sentinels = {node.name: Sentinel("node-1") for node in inventory.sentinels}
         self.has_log = inventory.parameters["data"]["appendonly"] == "yes"
+        self.hosts_away: set[str] = set()
+        self.unmounted: set[str] = set()  # the nodes whose data.folder lacks its disk
+        self.has_leftovers = False  # in data.folder, of a volume that was removed by hand
 
     # What can be seen
 
@@ -100,8 +105,10 @@ class SimulatedStack:
         node = self.nodes[name]
         position = Position("history", 100, node.version * BYTES, node.version * BYTES) if node.version else None
         volume = Volume(not node.has_volume, 0 if node.is_full else 2**30, (self.clock - node.version) * SECONDS, position)
+        if self.inventory.node(name).docker_host in self.hosts_away:
+            return silent(name)
         if not self.answers(name):
-            return replace(silent(name), volume=volume)
+            return replace(silent(name), volume=Volume(is_unmounted=True) if name in self.unmounted else volume)
         files = replace(PERSISTENCE, aof_enabled=self.has_log, log_bytes=100, last_save_ok=not node.is_full)
         info = server(self.link(name), self.keys[node.version], files)
         return NodeState(name, info=info, volume=volume, closed_for="backup" if node.is_closed else None)
@@ -137,6 +144,12 @@ class SimulatedStack:
 
     def stop(self, name: str) -> None:
         (self.nodes | self.sentinels)[name].runs = False
+
+    def lose_host(self, host: str) -> None:
+        self.hosts_away.add(host)
+        for node in self.inventory.nodes:
+            if node.docker_host == host:
+                self.stop(node.name)
 
     def start(self, name: str) -> None:
         one = (self.nodes | self.sentinels)[name]
@@ -246,9 +259,14 @@ class SimulatedStack:
         for shard in lost:
             self.nodes[shard.nodes[0]] = Node(None, self.clock)
 
-    def up(self, accepts_loss: bool = False) -> None:
+    def start_all(self) -> None:
+        if self.hosts_away or self.unmounted or self.has_leftovers:
+            raise Refusal("a host, a disk or a folder is not ready")
         for name in (*self.nodes, *self.sentinels):
             self.start(name)
+
+    def up(self, accepts_loss: bool = False) -> None:
+        self.start_all()
         if any(node.is_full for node in self.nodes.values()):
             raise Violation("up fails on a full disk")
         self.converge(accepts_loss)
@@ -274,8 +292,11 @@ class SimulatedStack:
 
     def restore(self, shard: int | None, rebuilds: bool) -> None:
         assert self.has_backup, "there is no backup to restore"
-        for name in (*self.nodes, *self.sentinels):
-            self.start(name)
+        try:
+            require_loadable(self.observe(), self.inventory, sorted(self.hosts_away))
+        except ToolkitError as error:
+            raise Refusal(error) from None
+        self.start_all()
         if rebuilds:
             lost = lost_shards(self.observe(), self.inventory)
             self.start_empty(lost)
@@ -291,6 +312,11 @@ class SimulatedStack:
         for node in self.nodes.values():
             node.is_full &= "free space" not in advice.first
             node.is_cut &= "check the network" not in advice.first
+        if started := re.search("start host (.*?) if", advice.first):
+            self.hosts_away -= set(started[1].split(" and "))
+        if "mount that disk" in advice.first:
+            self.unmounted.clear()
+        self.has_leftovers &= "move what is left" not in advice.first
         match advice.remedy, advice.arguments:
             case Remedy.UP | Remedy.UP_WITH_LOSS, ():
                 self.up(advice.remedy is Remedy.UP_WITH_LOSS)

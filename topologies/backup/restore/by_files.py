@@ -24,6 +24,7 @@ from topologies.backup.restore.compatibility import (
     engine_problem,
     require_capacity,
     require_no_data,
+    require_shard,
     serving_primaries,
 )
 from topologies.backup.restore.digest_check import compare_with_stack
@@ -36,7 +37,7 @@ from topologies.backup.stack_backups import StackBackups
 from topologies.data.digest import Comparison, of_data
 from topologies.docker.containers.node_containers import DATA, Containers
 from topologies.docker.engine.stack_engines import StackEngines
-from topologies.errors import CheckFailed, HoldsData, ToolkitError, Undetermined, UsageError
+from topologies.errors import CheckFailed, HoldsData, ToolkitError, Undetermined
 from topologies.health.observing.data_work import STALL_SECONDS, DataWork
 from topologies.health.observing.observation import ClusterView, Observation, observe_fleet, observe_stack
 from topologies.health.observing.shards import live_shard_of, live_shards
@@ -312,11 +313,8 @@ def _choose_files(
         raise CheckFailed(f"{problem}. Nothing was changed")
     if shard is None:
         return assign_files(manifest, observation, inventory), inventory.data_nodes
-    shards = live_shards(observation, inventory)
-    if shard not in shards:
-        numbers = ", ".join(map(str, shards))
-        raise UsageError(f"stack {inventory.stack} has no shard {shard}; it has {numbers}")
-    names = shards[shard].nodes
+    require_shard(inventory, shard)
+    names = live_shards(observation, inventory)[shard].nodes
     primaries = {name: slots for name, slots in serving_primaries(observation, inventory).items() if name in names}
     try:
         files = assign_shard_file(manifest, primaries)

@@ -7,7 +7,10 @@ from functools import partial
 from topologies.backup.restore.compatibility import serving_primaries
 from topologies.backup.restore.damaged_nodes import damaged_nodes, set_files_aside
 from topologies.docker.containers.node_containers import Containers
+from topologies.docker.engine.docker_client import clients_or_errors
 from topologies.errors import HoldsData, Unreachable
+from topologies.health.diagnosing.preconditions import require_loadable
+from topologies.health.gather import with_volumes
 from topologies.health.observing.observation import Observation, observe_stack
 from topologies.operations.converge.closed_nodes import FOLDER, close_nodes, open_unchanged_nodes
 from topologies.operations.converge.lost_data import refuse_lost_data
@@ -22,6 +25,19 @@ ANSWER_SECONDS = 30.0
 POLL_SECONDS = 0.05
 
 
+def require_ready(access: Access) -> Observation:
+    """Refuse a stack that cannot take data because of its hosts, its disks or its role as a standby. Changes nothing."""
+    inventory = access.inventory
+    hosts = {name: host for name, host in inventory.declared.hosts.items() if name in inventory.docker_hosts}
+    engines = clients_or_errors(hosts) if hosts else {}
+    away = [name for name, engine in engines.items() if isinstance(engine, Unreachable)]
+    observation = observe_stack(access)
+    if inventory.declared.data.folder and not away:
+        observation = with_volumes(observation, inventory, [node.name for node in observation.nodes if not node.reachable])
+    require_loadable(observation, inventory, away)
+    return observation
+
+
 def start_nodes(access: Access, backup: str, report: Report, *, replace: bool, shard: int | None = None) -> Observation:
     """Start nodes that do not run, for example because an interrupted restore has stopped them, and look at the stack.
 
@@ -29,12 +45,13 @@ def start_nodes(access: Access, backup: str, report: Report, *, replace: bool, s
     Damaged files that keep a shard from starting are moved aside with `replace`, and raise HoldsData without it.
     """
     inventory = access.inventory
+    require_ready(access)
     containers = Containers(inventory)
     containers.start(inventory.data_nodes)
     deadline = Deadline("all data nodes", ANSWER_SECONDS, POLL_SECONDS)
     while True:
         observation = observe_stack(access)
-        observation.require_no_standby("loading data")
+        require_loadable(observation, inventory)  # a standby that was stopped shows its role only now
         refuse_lost_data(access, observation, inventory)
         states = [observation.of(node.name) for node in inventory.data_nodes]
         waiting = [f"{one.name}: {one.problem or 'loading'}" for one in states if not one.reachable or one.loading]

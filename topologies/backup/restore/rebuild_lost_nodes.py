@@ -11,13 +11,14 @@ from typing import Any
 
 from docker.errors import APIError, NotFound
 
-from topologies.backup.restore.prepare_nodes import ANSWER_SECONDS, POLL_SECONDS
+from topologies.backup.restore.prepare_nodes import ANSWER_SECONDS, POLL_SECONDS, require_ready
 from topologies.docker.containers.node_containers import Containers
 from topologies.docker.engine.stack_engines import StackEngines
 from topologies.docker.state.update_stack import update_stack
 from topologies.docker.volumes.data_volumes import create_data_volume, delete_volume
 from topologies.errors import Busy, CheckFailed, ToolkitError, Unreachable
 from topologies.health.diagnosing.lost_shards import lost_shards
+from topologies.health.diagnosing.preconditions import require_rebuildable
 from topologies.health.observing.observation import observe_stack
 from topologies.operations.converge.closed_nodes import close_empty_volume, close_nodes
 from topologies.operations.converge.lost_data import place_blank_nodes
@@ -40,16 +41,16 @@ def rebuild(access: Access, backup: str, report: Report, former: Sequence[Slots]
     """
     inventory = access.inventory
     engines = StackEngines(inventory)
+    observation = require_ready(access)
     missing = engines.absent(inventory.data_nodes)
+    if missing:
+        require_rebuildable(observation, inventory)
     _start(access, [node for node in inventory.data_nodes if node not in missing])
     if not missing:
         report("no node is missing")
         prepare_blank_nodes(access, backup, report, former)
         return
-    labels = _labels(engines.helper, inventory)
-    for node in missing:
-        own = {**labels, f"{LABEL_PREFIX}.node": node.name, f"{LABEL_PREFIX}.shard": str(node.shard)}
-        _create_closed_volume(engines.of(node), inventory, node, own, backup)
+    _create_closed_volumes(engines, inventory, missing, backup)
     _close_blank_nodes(access, backup, [node.name for node in missing])
     try:
         changes = update_stack(origin_of(access), refresh=True)
@@ -79,6 +80,7 @@ def prepare_blank_nodes(access: Access, backup: str, report: Report, former: Seq
     """Close the shards whose nodes are all blank, and give them their roles and slots; returns whether there were any."""
     if not lost_shards(observe_stack(access), access.inventory):
         return False
+    require_ready(access)
     with locks_of(access).hold(RESTORE):
         _close_blank_nodes(access, backup)
         place_blank_nodes(access, report, former)
@@ -112,21 +114,32 @@ def _labels(client: Any, inventory: Inventory) -> Mapping[str, str]:
     return {}
 
 
-def _create_closed_volume(client: Any, inventory: Inventory, node: NodeEntry, labels: Mapping[str, str], backup: str) -> None:
-    is_new = create_data_volume(client, node.volume, labels, inventory.declared.data.folder, inventory.engine.image)
-    if problem := close_empty_volume(client, inventory.engine.image, node.volume, backup):
-        if is_new:
-            with contextlib.suppress(APIError):  # it is empty, and the error below names it
-                delete_volume(client, node.volume)
-        raise CheckFailed(
-            f"volume {node.volume} of {node.name} cannot be prepared: {problem}. No node was created",
-            Remedy.UP(inventory.stack, when="if you need its data"),
-            by_hand("remove that volume", when="otherwise"),
-        )
+def _create_closed_volumes(engines: StackEngines, inventory: Inventory, nodes: Sequence[NodeEntry], backup: str) -> None:
+    """Give all these nodes an empty, closed volume. If one cannot get it, the new volumes of the others are removed again."""
+    labels = _labels(engines.helper, inventory)
+    image = inventory.engine.image
+    created = []
+    try:
+        for node in nodes:
+            own = {**labels, f"{LABEL_PREFIX}.node": node.name, f"{LABEL_PREFIX}.shard": str(node.shard)}
+            if create_data_volume(engines.of(node), node.volume, own, inventory.declared.data.folder, image):
+                created.append(node)
+        for node in sorted(nodes, key=created.__contains__):  # only those that existed can refuse
+            if problem := close_empty_volume(engines.of(node), image, node.volume, backup):
+                raise CheckFailed(
+                    f"volume {node.volume} of {node.name} cannot be prepared: {problem}. No node was created",
+                    Remedy.UP(inventory.stack, when="if you need its data"),
+                    by_hand("remove that volume", when="otherwise"),
+                )
+    except CheckFailed:
+        for node in created:
+            with contextlib.suppress(APIError):  # it is empty, and the next attempt uses it
+                _remove_volume(engines.of(node), node)
+        raise
 
 
 def _remove_volume(client: Any, node: NodeEntry) -> None:
-    """Remove a volume that `_create_closed_volume` has found empty. The update may have removed it already."""
+    """Remove a volume that `_create_closed_volumes` has found empty. The update may have removed it already."""
     with contextlib.suppress(NotFound):
         volume = client.volumes.get(node.volume)
         if (volume.attrs["Labels"] or {}).get(f"{LABEL_PREFIX}.node") == node.name:

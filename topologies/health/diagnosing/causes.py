@@ -12,11 +12,15 @@ from topologies.health.diagnosing.copies import newest_first
 from topologies.health.diagnosing.guarantees import host_loss_problems
 from topologies.health.diagnosing.lost_shards import continued_restore, loss_of, lost_shards
 from topologies.health.diagnosing.preconditions import (
+    RESTORES,
+    merge_refusal,
     needs_consent,
+    require_loadable,
     require_primaries,
     require_promoter,
     require_working_nodes,
     rival_primaries,
+    start_hosts,
     take_over,
 )
 from topologies.health.diagnosing.problem_kinds import ProblemKind
@@ -216,7 +220,7 @@ def _silent_nodes(facts: Facts, problems: Sequence[Problem]) -> Found:
     nodes = [node for node in inventory.data_nodes if any(node.name in problem.nodes for problem in silent)]
     hosts = sorted({node.docker_host for node in nodes if not facts.observation.of(node.name).volume})
     is_away = inventory.is_on_hosts and bool(hosts)
-    advice = [Remedy.UP(stack, first=f"start host {' and '.join(hosts)} if it is down" if is_away else "")]
+    advice = [Remedy.UP(stack, first=start_hosts(hosts) if is_away else "")]
     for _, copies in _orphaned_copies(facts, problems):
         if is_away or (
             nodes and needs_consent(copies, inventory) and not all(facts.observation.of(n.name).is_gone for n in nodes)
@@ -324,9 +328,15 @@ def _abandoned_drills(facts: Facts, _problems: Sequence[Problem]) -> Found:
 
 
 def _kept_files(facts: Facts, _problems: Sequence[Problem]) -> Found:
+    inventory = facts.inventory
+    source = inventory.declared.standby_of
     for kept in (kept for kept in facts.kept if kept.is_undecided):
-        advice = Remedy.MERGE_KEPT(facts.stack) if kept.has_data else Remedy.DISCARD_KEPT(facts.stack, kept.name)
-        yield PlainProblem(ProblemKind.KEPT_FILES, (kept.node,), f"the kept files {kept.name} {kept.meaning}"), [advice]
+        advice: Sequence[Advice] = [Remedy.MERGE_KEPT(facts.stack)]
+        if not kept.has_data:
+            advice = [Remedy.DISCARD_KEPT(facts.stack, kept.name)]
+        elif facts.observation.is_standby and source and source.is_managed_elsewhere:
+            advice = merge_refusal(inventory, kept, inventory.engine_address(inventory.node(kept.node).docker_host)).advice
+        yield PlainProblem(ProblemKind.KEPT_FILES, (kept.node,), f"the kept files {kept.name} {kept.meaning}"), advice
 
 
 def _agents(facts: Facts, _problems: Sequence[Problem]) -> Found:
@@ -400,7 +410,10 @@ def can_work(advice: Advice, facts: Facts) -> bool:
     observation, inventory = facts.observation, facts.inventory
     try:
         match advice.remedy:
+            case remedy if remedy in RESTORES:
+                require_loadable(observation, inventory)
             case Remedy.TAKEOVER:
+                observation.require_no_standby("a switchover")
                 require_promoter(observation, inventory, advice.arguments[-1])
             case Remedy.SPREAD:
                 require_working_nodes(observation, inventory)

@@ -7,6 +7,7 @@ from topologies.health.diagnosing.causes import OWN, PRECEDENCE, Rule, can_work
 from topologies.health.diagnosing.certificates import certificate_warnings, first_expiry
 from topologies.health.diagnosing.copies import describe_stale
 from topologies.health.diagnosing.hosts import majority_warnings, shared_hosts
+from topologies.health.diagnosing.preconditions import with_first_steps
 from topologies.health.diagnosing.problem_kinds import ProblemKind
 from topologies.health.diagnosing.problem_types import PlainProblem, Problem, StackState
 from topologies.health.diagnosing.problems import WORST_FIRST, find_problems
@@ -103,7 +104,8 @@ def _causes_of(rule: Rule, facts: Facts, problems: Sequence[Problem], is_up_stop
     for problem, advice in rule.find(facts, problems):
         stopped = (Remedy.UP, Remedy.REPAIR) if is_up_stopped else ()
         working = (step for step in advice if can_work(step, facts) and not (step.remedy in stopped and not step.first))
-        groups.setdefault((problem.kind, tuple(working)), []).append(problem)
+        prepared = tuple(with_first_steps(step, facts.observation, facts.inventory) for step in working)
+        groups.setdefault((problem.kind, prepared), []).append(problem)
     return [Cause(tuple(group), advice, stops_up=rule.stops_up) for (_, advice), group in groups.items()]
 
 

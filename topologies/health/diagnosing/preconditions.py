@@ -1,21 +1,30 @@
 """Whether a repairing command can work in a state. The command and the diagnosis call the same function. Pure.
 
-Each `require_…` raises the command's refusal.
+Each `require_…` raises the command's refusal. `with_first_steps` covers the refusals that an observation cannot rule out.
 """
 
 from collections.abc import Iterable, Sequence
+from dataclasses import replace
 from itertools import permutations
+from typing import TYPE_CHECKING
 
-from topologies.errors import CheckFailed, Unreachable
+from topologies.errors import CheckFailed, Unreachable, UsageError
 from topologies.health.diagnosing.copies import newest_first
 from topologies.health.diagnosing.problem_kinds import ProblemKind
 from topologies.health.diagnosing.problems import shape_problems
 from topologies.health.observing.observation import NodeState, Observation
 from topologies.health.observing.obstacles import Obstacle, obstacle_in
 from topologies.health.observing.shards import live_shards
-from topologies.remedies import Advice, Remedy
+from topologies.remedies import Advice, Remedy, by_hand
 from topologies.stack.inventory import Inventory
 from topologies.util.plural import plural
+
+if TYPE_CHECKING:
+    from topologies.docker.volumes.kept_files import KeptFiles
+
+RESTORES = (Remedy.RESTORE, Remedy.RESTORE_WITH_LOSS, Remedy.REBUILD)
+NEED_ALL_HOSTS = (*RESTORES, Remedy.ABANDON_RESTORE, Remedy.UP, Remedy.UP_WITH_LOSS)
+CREATE_VOLUMES = (Remedy.UP, Remedy.UP_WITH_LOSS, Remedy.REBUILD)
 
 
 def needs_consent(candidates: Sequence[NodeState], inventory: Inventory) -> bool:
@@ -135,3 +144,69 @@ def require_no_crowded_node(nodes: Iterable[NodeState], stack: str) -> None:
                 f"{node.name} may be the primary, but rejects new connections, because it has as many as maxclients allows",
                 Remedy.STATUS(stack, when="to see who holds them, and the ways out"),
             )
+
+
+def require_loadable(observation: Observation, inventory: Inventory, hosts_away: Sequence[str] = ()) -> None:
+    """For `restore` and `replay`, which start and close every node. The Docker engines of `hosts_away` do not answer."""
+    observation.require_no_standby("loading data")
+    if hosts_away:
+        raise Unreachable(
+            f"loading data needs every Docker host, but {' and '.join(hosts_away)} cannot be reached. Nothing was changed",
+            by_hand(f"{start_hosts(hosts_away)}, then run this command again"),
+            Remedy.FORGET_HOST(inventory.stack, hosts_away[0], when="if it is lost for good"),
+        )
+    if unmounted := [node.name for node in observation.nodes if node.volume and node.volume.is_unmounted]:
+        raise CheckFailed(
+            f"the data of {', '.join(unmounted)} is missing in {inventory.declared.data.folder}. Nothing was changed",
+            Remedy.UP(inventory.stack, first="mount that disk"),
+        )
+
+
+def require_rebuildable(observation: Observation, inventory: Inventory) -> None:
+    """For `restore --rebuild`. The new nodes of a stack with `standby_of` would follow its source, and take no backup."""
+    source = inventory.declared.standby_of
+    if source and not any(node.is_primary for node in observation.nodes):
+        raise UsageError(
+            f"stack {inventory.stack} has no primary, and its new nodes get their data from {source.stack}. Nothing was changed",
+            Remedy.UP(inventory.stack),
+        )
+
+
+def merge_refusal(inventory: Inventory, kept: "KeptFiles", engine: str) -> CheckFailed:
+    """Why `kept merge` cannot work on a standby whose other site is managed elsewhere. `engine` has the files."""
+    load = "load the files into an empty stack with `replay`"
+    return CheckFailed(
+        f"stack {inventory.stack} is a standby, and its other site is managed elsewhere",
+        Remedy.DOCKER(engine, "cp", f"{kept.container}:{kept.path}", ".", then=load),
+        Remedy.DISCARD_KEPT(inventory.stack, when="if nobody needs them"),
+    )
+
+
+def start_hosts(hosts: Sequence[str]) -> str:
+    return f"start host {' and '.join(hosts)} if it is down"
+
+
+def with_first_steps(advice: Advice, observation: Observation, inventory: Inventory) -> Advice:
+    """Add what a person may have to do before the command, because of the stack's `hosts`, `data.folder` or `tls.ca`."""
+    declared = inventory.declared
+    steps = [advice.first] if advice.first else []
+    hosts = _hosts_in_doubt(observation, inventory)
+    if hosts and advice.remedy in NEED_ALL_HOSTS and not advice.first:
+        steps.append(start_hosts(hosts))
+    gone = [inventory.node(node.name).volume for node in observation.nodes if node.is_gone]
+    if gone and declared.data.folder and advice.remedy in CREATE_VOLUMES:
+        # Removing such a volume by hand leaves its files, which no command overwrites.
+        steps.append(f"move what is left of {', '.join(gone)} out of {declared.data.folder}")
+    has_expired = any(node.certificate and node.certificate.expires <= observation.at for node in observation.nodes)
+    if has_expired and declared.tls.ca and advice.remedy is Remedy.UP:
+        steps.append("renew the files of tls.ca if they have expired")
+    is_own = advice.target == inventory.stack  # advice may concern the other site
+    return replace(advice, first=", and ".join(steps)) if is_own else advice
+
+
+def _hosts_in_doubt(observation: Observation, inventory: Inventory) -> list[str]:
+    """The Docker hosts that may be down: no node answers there, and no volume could be read."""
+    if not inventory.is_on_hosts:
+        return []
+    heard = {inventory.node(node.name).docker_host for node in observation.nodes if node.reachable or node.volume}
+    return sorted(set(inventory.docker_hosts) - heard)

@@ -9,7 +9,7 @@ import pytest
 
 from tests.unit.health.simulated_stack import Refusal, SimulatedShards, SimulatedStack, Violation
 from tests.unit.observations import inventory_of
-from topologies.health.diagnosing import causes, copies
+from topologies.health.diagnosing import causes, copies, diagnosis
 from topologies.health.diagnosing.diagnosis import diagnose
 from topologies.health.diagnosing.problem_types import StackState
 from topologies.operations import switchover
@@ -25,6 +25,18 @@ INVENTORIES = (
     inventory_of("cluster", shards=3, replicas=1),
     inventory_of("cluster", shards=3, replicas=2),
 )
+HOSTS = {name: {"docker": f"ssh://{name}", "address": f"192.0.2.{number}"} for number, name in enumerate("abc", start=1)}
+ON_HOSTS, IN_FOLDER = {"hosts": HOSTS, "tls": "required"}, {"data": {"folder": "/mnt/redis"}}
+WITH_SETTINGS = (
+    inventory_of("standalone", **IN_FOLDER),
+    *(
+        inventory_of(topology, replicas=1, **settings)
+        for topology in ("replication", "sentinel", "cluster")
+        for settings in (ON_HOSTS, IN_FOLDER, ON_HOSTS | IN_FOLDER)
+    ),
+)
+"""Stacks on which commands have further reasons to refuse."""
+STATES_WITH_SETTINGS = 500
 
 
 def strike(stack: SimulatedStack, chance: random.Random) -> str:
@@ -63,6 +75,32 @@ def generate(seed: int) -> tuple[SimulatedStack, list[str]]:
             stack.settle()
     stack.replicate()
     return stack, story
+
+
+def generate_with_settings(seed: int) -> tuple[SimulatedStack, list[str]]:
+    """A stack that needs a restore, or has lost a node, while a host or a disk may be missing too."""
+    chance = random.Random(seed)  # noqa: S311
+    inventory = WITH_SETTINGS[seed % len(WITH_SETTINGS)]
+    stack = (SimulatedShards if inventory.cluster else SimulatedStack)(inventory, chance)
+    stack.write()
+    names = stack.shards[chance.choice(list(stack.shards))]
+    kind = chance.choice(("lost shard", "lost node", "closed", "closed and stopped"))
+    story = [f"{inventory.topology}: {kind} {names}"]
+    for name in {"lost shard": names, "lost node": names[-1:]}.get(kind, ()):
+        stack.remove(name)
+        stack.has_leftovers = bool(inventory.declared.data.folder)
+    for name, node in stack.nodes.items() if "closed" in kind else ():
+        stack.has_backup = node.is_closed = True
+        if "stopped" in kind:
+            stack.stop(name)
+    if inventory.is_on_hosts and chance.random() < 0.6:
+        stack.lose_host(chance.choice(inventory.docker_hosts))
+    name = chance.choice(list(stack.nodes))
+    is_visible = stack.nodes[name].has_volume and inventory.node(name).docker_host not in stack.hosts_away
+    if inventory.declared.data.folder and is_visible and chance.random() < 0.3:
+        stack.stop(name)
+        stack.unmounted.add(name)
+    return stack, [*story, f"away: {stack.hosts_away}, unmounted: {stack.unmounted}"]
 
 
 def has_lossless_way(stack: SimulatedStack) -> bool:
@@ -107,9 +145,9 @@ def follow_advice(stack: SimulatedStack, story: list[str]) -> list[Remedy]:
     return [advice.remedy for advice in followed]
 
 
-def search() -> Counter[Remedy]:
+def search(generate=generate, states=STATES) -> Counter[Remedy]:
     followed = Counter()
-    for seed in range(STATES):
+    for seed in range(states):
         stack, story = generate(seed)
         try:
             followed.update(follow_advice(stack, story))
@@ -122,6 +160,17 @@ def test_the_advice_leads_to_a_healthy_stack_and_loses_as_little_as_possible():
     followed = search()
     kinds = (Remedy.UP, Remedy.UP_WITH_LOSS, Remedy.TAKEOVER, Remedy.REBUILD, Remedy.CLI)
     assert min(followed[kind] for kind in kinds) >= 10, followed
+
+
+def test_the_advice_knows_what_hosts_and_data_folders_need():
+    followed = search(generate_with_settings, STATES_WITH_SETTINGS)
+    assert min(followed[kind] for kind in (Remedy.UP, Remedy.UP_WITH_LOSS, Remedy.RESTORE, Remedy.REBUILD)) >= 10, followed
+
+
+def test_it_notices_advice_that_ignores_these_settings(monkeypatch):
+    monkeypatch.setattr(diagnosis, "with_first_steps", lambda advice, *_: advice)
+    with pytest.raises(Violation):
+        search(generate_with_settings, STATES_WITH_SETTINGS)
 
 
 def test_it_notices_a_ranking_by_the_number_of_keys(monkeypatch):
