@@ -1,6 +1,8 @@
-"""A rehearsal uses the method of the real restore, and a copy key by key is not opened half done."""
+"""The methods of a restore: a rehearsal uses the real one, files are streamed, and half a copy is not opened."""
 
 import json
+import os
+import time
 
 import pytest
 
@@ -9,17 +11,22 @@ from tests.live.ledger import fill, lost, wait_until_durable
 from topologies.backup.job.protocol import Show
 from topologies.backup.job.run_job import run_job
 from topologies.backup.restore.by_copy import copy_into_closed_stack, restore_by_copy
+from topologies.backup.restore.by_files import restore_by_files
 from topologies.backup.restore.options import RestoreOptions
+from topologies.backup.restore.streamed_exchange import Receivers
 from topologies.backup.stack_backups import StackBackups
 from topologies.commands.replay import name_of
 from topologies.data.scratch_content import snapshot_file
-from topologies.errors import ExitCode
+from topologies.errors import ExitCode, ToolkitError
+from topologies.health.observing.observation import observe_stack
 from topologies.remedies import Remedy
+from topologies.servers.application_client import application_client
 from topologies.spec.fields.backup import BackupSettings
 
 pytestmark = [pytest.mark.live, pytest.mark.full]
 
 SMALL = {"memory": {"maxmemory": "64mb"}, "replication": {"backlog": "8mb"}}
+SLOW_BYTES_PER_SECOND = 5e6
 
 
 def printed(stack, *words):
@@ -39,6 +46,34 @@ def test_a_rehearsal_follows_the_slots_of_the_real_cluster(start):
     assert lost(stack.access(), ledger) == []
     rehearsed = printed(stack, "backup", "rehearse", even)
     assert (rehearsed["method"], rehearsed["digest_keys"]) == ("keys", 300)
+
+
+@pytest.fixture
+def large(start):
+    """A stack with a backup that is larger than all buffers between a job and a receiver."""
+    stack = start({"topology": "standalone", **SMALL})
+    with application_client(stack.access()) as client:
+        for number in range(30):
+            client.set(f"large:{number}", os.urandom(1 << 20))
+    printed(stack, "backup", "create", "--no-digest")
+    backups = StackBackups(stack.name, BackupSettings(), stack.access())
+    return backups, run_job(backups, Show("latest"))
+
+
+def test_streamed_files_survive_a_slow_host_and_one_without_room_says_so(large, monkeypatch):
+    def write_slowly(receivers, chunk, write=Receivers.write):
+        time.sleep(len(chunk.data) / SLOW_BYTES_PER_SECOND)
+        write(receivers, chunk)
+
+    backups, manifest = large
+    options = RestoreOptions(replace=True, streams_files=True)
+    huge = manifest.model_copy(update={"shards": (manifest.shards[0].model_copy(update={"bytes": 1 << 50}),)})
+    with pytest.raises(ToolkitError, match="disk space") as raised:
+        restore_by_files(backups, backups.access, huge, print, options=options)
+    assert (raised.value.exit_code, observe_stack(backups.access).closed_nodes) == (ExitCode.UNREACHABLE, ())
+
+    monkeypatch.setattr(Receivers, "write", write_slowly)
+    assert restore_by_files(backups, backups.access, manifest, print, options=options).key_count == 30
 
 
 def interrupt(line):

@@ -3,6 +3,7 @@
 import json
 import subprocess
 import sys
+from contextlib import closing
 from typing import get_type_hints
 from unittest.mock import MagicMock
 
@@ -81,7 +82,8 @@ def test_chunks_arrive_byte_for_byte_between_other_messages(monkeypatch):
     program = f"import sys; [input() for _ in range(3)]; sys.stdout.buffer.write({output!r})"
     monkeypatch.setattr(run_job, "run_command", lambda _: [sys.executable, "-c", program])
     received = []
-    run_job.run_job(BACKUPS, protocol.Send("20260101", []), on_chunk=received.append)
+    with closing(run_job.JobContainer()) as container:
+        run_job.run_job(BACKUPS, protocol.Send("20260101", []), on_chunk=received.append, container=container)
     assert received == chunks
 
 

@@ -253,8 +253,12 @@ class Exchange(Request[dict[str, str]]):
 
 @dataclass(frozen=True)
 class Send(Request[None]):
-    """Send snapshots to the caller as `Chunk`s, for nodes on other Docker hosts."""
+    """Send snapshots to the caller as `Chunk`s, for nodes on other Docker hosts.
 
+    The job then waits to be closed, because Docker may drop the unread output of a container that has ended (moby#49655).
+    """
+
+    is_last = False
     backup: str
     wanted: list[WantedFile]
 

@@ -12,6 +12,7 @@ import logging
 import time
 from collections.abc import Collection, Mapping
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from dataclasses import dataclass, field, replace
 
 from topologies.backup.job.protocol import Choose, Exchange, Send, Show, WantedFile
@@ -176,9 +177,9 @@ class _Restore:
 
     def _exchange_on_hosts(self, request: Exchange) -> dict[str, str]:
         backups = replace(self._backups, access=self._access)
-        with receivers_for(self._inventory, request) as receivers:
+        with closing(self._options.job or JobContainer()) as job, receivers_for(self._inventory, request) as receivers:
             send = Send(request.backup, request.wanted)
-            run_job(backups, send, self._report, on_chunk=receivers.write, container=self._options.job)
+            run_job(backups, send, self._report, on_chunk=receivers.write, container=job)
             receivers.prepare()
             self._stop_nodes()
             receivers.swap()
