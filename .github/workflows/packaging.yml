@@ -18,3 +18,10 @@ jobs:
       - uses: actions/setup-python@v6
         with: {python-version: "${{ matrix.python }}"}
       - run: .ci/try-package python
+  wheels:
+    runs-on: ubuntu-latest
+    timeout-minutes: 10
+    steps:
+      - uses: actions/checkout@v6
+      - run: pipx install uv
+      - run: .ci/check-wheels
