@@ -12,6 +12,7 @@ MOST_KEPT=3
 REVIEW_SECONDS=10
 IDLE_REVIEWS_PER_PRUNE=6
 MOST_RECORDS=50
+NO_ANSWER=69 # a status of review_pin
 
 link_files() {
     local file
@@ -133,7 +134,7 @@ review_pin() {
         *loading:1* | *master_sync_in_progress:1* | *master_link_down_since_seconds:-1*) return 1 ;;
         *role:master*) now_received=$(printf '%s\n' "$info" | field total_net_repl_input_bytes) ;;
         *role:slave*) now_received=replica ;;
-        *) return 1 ;;
+        *) return "$NO_ANSWER" ;;
     esac
     if [ ! -e "$DATA/fenced" ] && ! continues_history "$info" "$now_received" && ! has_only_branched "$info"; then
         # A cluster moves replicas between shards, so any primary may be the one that has this history.
@@ -243,6 +244,20 @@ pin_at_start() {
     (cd "$HISTORIES" && rm -f $(ls -t | sed "1,${MOST_RECORDS}d"))
     [ -z "${continues:-}" ] || echo "$(log_bytes "$DATA") $continues" > "$HISTORIES/$history.vouched" || return
     link_files && commit_pin
+}
+
+# A server at maxclients does not answer this script either. The last review then still counts for a primary whose role and files are
+# the same. Otherwise its next start would vouch only for what was last sampled, and its replicas would report the rest as lost.
+review_pin_before_stop() {
+    local history content received parent
+    review_pin
+    [ $? -eq "$NO_ANSWER" ] || return 0
+    read_note
+    if [ "$received" = replica ] || ! was_primary || ! is_pin_current; then return 0; fi
+    if [ "$HISTORIES/$history" -nt "$RUNNING" ]; then # the note is from this run
+        say "the server does not answer, but is still primary with the same files: they have all of its history"
+        is_reviewed=yes
+    fi
 }
 
 # Runs after a clean stop, which may have written a snapshot. A successor has everything that this node had.

@@ -42,7 +42,7 @@ on_stop() {
         . "$config/node.env" # topology and peers may have changed since the start
         ! may_load_modules || note_modules
         if has_left; then left=yes; else hand_over; rewrite_field_expiries; fi
-        review_pin
+        review_pin_before_stop
     fi
     kill -TERM "$server" 2>/dev/null
 }

@@ -266,6 +266,24 @@ def test_a_starting_node_vouches_only_for_what_its_files_hold(run, ending: str, 
     assert run('pin_at_start; echo "${continues:-}"', AOF="yes") == expected
 
 
+@pytest.mark.parametrize(
+    ("meanwhile", "info", "expected"),
+    [
+        ("write 2", "", "old"),
+        ("write 2; was_primary() { false; }", "", "1100@old"),
+        ("write 2; INFO='role:slave master_replid:old' review_pin", "", "1100@old"),
+        ('write 2; touch -d @900 "$HISTORIES/old"', "", "1100@old"),
+        ("write 2", "role:master loading:1", "1100@old"),
+        ("new_log 2", "", ""),
+    ],
+    ids=["unchanged", "demoted", "was a replica", "not sampled in this run", "loading", "other files"],
+)
+def test_a_primary_that_stops_without_answering_vouches_for_all_of_its_history(run, meanwhile, info, expected) -> None:
+    began = 'new_log 1; write 1; review_pin; sample old 1000; touch -d @1000 "$RUNNING"; was_primary() { :; }'
+    run(f"{began}; {meanwhile}; INFO='{info}'; review_pin_before_stop; pin_at_stop", AOF="yes")
+    assert run('pin_at_start; echo "${continues:-}"', AOF="yes") == expected
+
+
 @pytest.mark.parametrize(("ending", "expected"), [(":", "LATENCY HELP\n"), ("pin_at_stop", ""), ('touch "$DATA/restored"', "")])
 def test_a_crash_is_signalled_once(run, ending: str, expected: str, tmp_path: Path) -> None:
     (tmp_path / "asked").touch()
