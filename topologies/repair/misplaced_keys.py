@@ -4,10 +4,12 @@ MIGRATE runs without REPLACE: of a key that the owner has too, the owner's copy 
 the owner has confirmed that it has the key. Meanwhile the slot is marked as IMPORTING on the holder, because a server refuses
 commands on keys of a slot that it neither owns nor imports. If the repair is interrupted, that mark makes the slot look half
 moved, and `resume` moves it to the holder: nothing is lost.
+
+A time series may lose its compaction rules in MIGRATE. So it is copied first, and deleted only after the owner has those rules.
 """
 
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 from topologies.errors import CheckFailed, Unreachable
@@ -17,6 +19,7 @@ from topologies.servers.capacity import more_memory
 from topologies.servers.key_connection import KeyLink, RawCommand
 from topologies.servers.server_connection import Refused, worked
 from topologies.servers.slot_keys import BATCH_BYTES, BATCH_KEYS, KeyBatch, count_keys, used_databases
+from topologies.spec.modules import time_series
 from topologies.stack.inventory import Access
 
 GROUP_SLOTS = 64
@@ -29,10 +32,20 @@ ALREADY_THERE = "BUSYKEY"
 
 @dataclass(frozen=True)
 class MisplacedKeysResult:
-    """How many keys moved to their owner, and how many copies were deleted because the owner has the key."""
+    """How many keys moved to their owner, and how many copies were deleted because the owner has the key.
+
+    `unlinked` are the time series into which the owner refused to compact, because its own keys conflict with that rule.
+    """
 
     moved: int
     deleted: int
+    unlinked: tuple[str, ...] = ()
+
+
+@dataclass
+class _CopiedFamilies:
+    keys: int = 0
+    unlinked: list[bytes] = field(default_factory=list)
 
 
 def move_misplaced_keys(
@@ -43,10 +56,12 @@ def move_misplaced_keys(
     Raises CheckFailed when the owner has no memory for them, Unreachable with the server's reason for anything else.
     """
     moved = deleted = 0
+    unlinked: set[bytes] = set()
     holder, owner = (KeyLink(access, access.inventory.node(name)) for name in (misplaced.node, misplaced.owner))
     try:
         holder.ensure_ours()
         owner.ensure_ours()
+        has_series = time_series.has_time_series(holder.ask)
         for start in range(0, len(misplaced.slots), GROUP_SLOTS):
             slots = misplaced.slots[start : start + GROUP_SLOTS]
             for reply in holder.raw([("CLUSTER", "SETSLOT", slot, "IMPORTING", ids[misplaced.owner]) for slot in slots]):
@@ -54,10 +69,13 @@ def move_misplaced_keys(
             try:
                 for _ in range(ROUNDS):
                     before = _count(holder, slots)
+                    families = _copy_families(access, holder, owner, slots) if has_series else _CopiedFamilies()
+                    unlinked.update(families.unlinked)
                     _move(access, holder, owner, slots)
                     left = _count(holder, slots)
                     copies = _delete_copies(holder, owner, slots) if left else 0
-                    moved, deleted = moved + before - left, deleted + copies
+                    moved += before - left + families.keys
+                    deleted += copies - families.keys
                     if left == copies:
                         break
                 else:
@@ -68,7 +86,7 @@ def move_misplaced_keys(
     finally:
         holder.close()
         owner.close()
-    return MisplacedKeysResult(moved, deleted)
+    return MisplacedKeysResult(moved, deleted, tuple(key.decode(errors="backslashreplace") for key in sorted(unlinked)))
 
 
 def _count(holder: KeyLink, slots: Sequence[int]) -> int:
@@ -98,15 +116,47 @@ def _after_asking(commands: Iterator[RawCommand]) -> list[RawCommand]:
     return [word for command in commands for word in (("ASKING",), command)]
 
 
+def _copy_families(access: Access, holder: KeyLink, owner: KeyLink, slots: Sequence[int]) -> _CopiedFamilies:
+    """Give the owner the time series that have compaction rules, their destinations, and the rules that it lacks."""
+    copied = _CopiedFamilies()
+    for batch in _batches(holder, slots):
+        infos = holder.raw(_after_asking(("TS.INFO", key) for key in batch.keys), batch.database)[1::2]
+        for source, info in zip(batch.keys, infos, strict=True):
+            if isinstance(info, Refused):  # no time series
+                continue
+            if rules := time_series.Links.of(info).rules:
+                family = replace(batch, keys=(source, *(rule[0] for rule in rules)))
+                new = _copy_missing(access, holder, owner, family)
+                copied.keys += len(new)
+                copied.unlinked += time_series.link(owner.ask, source, rules, is_copy=source in new)
+    return copied
+
+
+def _copy_missing(access: Access, holder: KeyLink, owner: KeyLink, batch: KeyBatch) -> Sequence[bytes]:
+    """Copy the keys that only the holder has, and return them."""
+    sizes = holder.raw(_after_asking(("MEMORY", "USAGE", key) for key in batch.keys), batch.database)[1::2]
+    found = owner.raw([("EXISTS", key) for key in batch.keys], batch.database)
+    missing = {
+        key: size for key, size, exists in zip(batch.keys, sizes, found, strict=True) if worked(size) and not worked(exists)
+    }
+    if missing:
+        _migrate(access, holder, owner, replace(batch, keys=tuple(missing), size_bytes=sum(missing.values())), copy=True)
+    return tuple(missing)
+
+
 def _move(access: Access, holder: KeyLink, owner: KeyLink, slots: Sequence[int]) -> None:
     for batch in _batches(holder, slots):
-        reply: Any = holder.raw([migrate_command(access, owner.node, batch, replace=False)], batch.database)[0]
-        if not isinstance(reply, Refused) or ALREADY_THERE in str(reply):
-            continue
-        if "OOM" in str(reply):
-            room = more_memory(access.inventory.stack, access.inventory.declared.memory.maxmemory)
-            raise CheckFailed(f"{owner.node.name} has no memory for keys that belong to it", room)
-        raise Unreachable(f"{holder.node.name} could not move keys to {owner.node.name}: {reply}")
+        _migrate(access, holder, owner, batch)
+
+
+def _migrate(access: Access, holder: KeyLink, owner: KeyLink, batch: KeyBatch, copy: bool = False) -> None:
+    reply: Any = holder.raw([migrate_command(access, owner.node, batch, replace=False, copy=copy)], batch.database)[0]
+    if not isinstance(reply, Refused) or ALREADY_THERE in str(reply):
+        return
+    if "OOM" in str(reply):
+        room = more_memory(access.inventory.stack, access.inventory.declared.memory.maxmemory)
+        raise CheckFailed(f"{owner.node.name} has no memory for keys that belong to it", room)
+    raise Unreachable(f"{holder.node.name} could not move keys to {owner.node.name}: {reply}")
 
 
 def _delete_copies(holder: KeyLink, owner: KeyLink, slots: Sequence[int]) -> int:

@@ -273,6 +273,9 @@ class _ClusterRepair:
                 f"{result.moved:,} keys moved from {misplaced.node} to {misplaced.owner}, {result.deleted:,} copies were deleted "
                 f"from {misplaced.node}"
             )
+            if result.unlinked:
+                names = ", ".join(map(repr, result.unlinked))
+                lines.append(f"{misplaced.owner} refused the compaction rules into {names}, which conflict with its own keys")
         return lines
 
     @contextmanager

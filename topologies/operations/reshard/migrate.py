@@ -52,9 +52,14 @@ def _take_batch(waiting: deque[KeyBatch], seconds: float) -> KeyBatch:
     return replace(batch, keys=batch.keys[:count], size_bytes=size)
 
 
-def migrate_command(access: Access, target: NodeEntry, batch: KeyBatch, replace: bool = True) -> RawCommand:
-    """MIGRATE of a batch, to be sent in the batch's database; without `replace`, keys that the target has stay on both sides."""
+def migrate_command(access: Access, target: NodeEntry, batch: KeyBatch, replace: bool = True, copy: bool = False) -> RawCommand:
+    """MIGRATE of a batch, to be sent in the batch's database.
+
+    Without `replace`, keys that the target has stay on both sides. With `copy`, the source keeps all keys.
+    """
     milliseconds = SILENCE_MS + int(batch.size_bytes / SLOWEST_BYTES_PER_SECOND * 1000)
     login: RawCommand = ("AUTH2", "admin", access.credentials.password("admin"))
     options: RawCommand = ("REPLACE",) if replace else ()
+    if copy:
+        options += ("COPY",)
     return ("MIGRATE", target.address, target.port, "", batch.database, milliseconds, *options, *login, "KEYS", *batch.keys)
