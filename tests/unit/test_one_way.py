@@ -19,6 +19,7 @@ RULES = {
             "provision/resources/container_resource.py",
             "docker/containers/node_containers.py",  # a temporary replica is a copy of a node's container
             "provision/resources/config_volume.py",  # the carrier never starts
+            "commands/compose.py",  # Compose must start the trial of a forwarder, because its settings are on trial
         },
     ),
     "unpack archives with docker/containers/unpack.py": (r"\.extract(all)?\(|unpack_archive\(", set()),

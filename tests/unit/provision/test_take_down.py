@@ -109,6 +109,7 @@ def engine(monkeypatch: pytest.MonkeyPatch, tmp_path: Any) -> Engine:
     monkeypatch.setattr(module, "describe", lambda stack: f"stack {stack}: 5 keys")
     monkeypatch.setattr(other_owners, "labelled_stacks", lambda *_: made.namesakes)
     monkeypatch.setattr(module, "require_complete_source", lambda _: None)
+    monkeypatch.setattr(module, "find_forwarders", lambda *_: [])
     monkeypatch.setattr(module, "require_current_state", lambda _: None)
     monkeypatch.setattr(module.StateGuard, "require_current", lambda _: None)
     monkeypatch.setattr(module, "take_over_settings", lambda *_: None)
@@ -163,6 +164,15 @@ def test_volumes_of_nodes_that_lack_the_labels_are_named_and_not_deleted(engine:
         assert left.value.advice == (Remedy.DELETE_VOLUMES("ssh://host", *unlabelled),)
     assert engine.done.count("remove volume") == 1
     assert "no data volume" not in capsys.readouterr().out
+
+
+def test_a_forwarder_that_mounts_the_configuration_must_go_first(engine: Engine, monkeypatch: pytest.MonkeyPatch) -> None:
+    forwarders = [{"Name": "/of-0.7", "Mounts": []}, {"Name": "/shop-redis-1", "Mounts": [{"Destination": "/config"}]}]
+    monkeypatch.setattr(module, "find_forwarders", lambda *_: forwarders)
+    with pytest.raises(UsageError) as refusal:
+        take_down(cluster(), "keep")
+    assert [advice.command() for advice in refusal.value.advice] == ["docker rm --force shop-redis-1"]
+    assert engine.done == []
 
 
 def test_a_stack_with_the_only_complete_copy_is_not_taken_down(engine: Engine, monkeypatch: pytest.MonkeyPatch) -> None:

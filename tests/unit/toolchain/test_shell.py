@@ -165,7 +165,7 @@ def test_an_engine_that_was_named_and_does_not_answer_is_not_replaced_by_another
 
 def test_an_image_that_nobody_described_is_bad_usage(capsys: pytest.CaptureFixture[str]) -> None:
     assert images.main(["postgres"]) == 64
-    assert "there is no image 'postgres'; use client, monitoring, endpoint, redis-7.0" in capsys.readouterr().err
+    assert "there is no image 'postgres'; use client, monitoring, endpoint, forwarder, redis-7.0" in capsys.readouterr().err
 
 
 def test_the_docker_package_has_the_version_of_the_provider() -> None:
