@@ -1,10 +1,12 @@
 """Lets applications write to the source again, because the stack does not take over or is given up."""
 
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import replace
 
-from topologies.docker.engine.docker_client import is_without_engine
+from docker.errors import NotFound
+
+from topologies.docker.engine.docker_client import docker_client, is_without_engine
 from topologies.errors import CheckFailed, ToolkitError, Unreachable, UsageError
 from topologies.migration.record import Record, read_record, write_record
 from topologies.migration.relay import FROM_STACK, TO_STACK, forget_everything, relay_containers
@@ -14,7 +16,9 @@ from topologies.migration.source_memory import restore_limits
 from topologies.migration.source_server import Login
 from topologies.migration.source_writes import SourceWrites, source_writes
 from topologies.migration.target import Target, source_as_target, stack_as_source
+from topologies.plan.nodes import FORWARDER_LABEL
 from topologies.remedies import Blank, Remedy
+from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.pulumi import load_access
 
 
@@ -65,6 +69,19 @@ def release_source(stack: str) -> None:
         write_record(stack, record.with_users({}))
 
 
+def _has_ended(source: Source) -> bool:
+    """Whether the source was a container whose server has exited. Its ban on writes was only in its memory."""
+    server = source.primaries[0]
+    if not server.is_container:
+        return False
+    with closing(docker_client(LOCAL_HOST)) as client:
+        try:
+            container = client.containers.get(server.host)
+        except NotFound:
+            return True
+    return container.status == "exited" or FORWARDER_LABEL in container.labels
+
+
 def require_complete_source(stack: str) -> None:
     """Raises UsageError when a return was interrupted: only the stack has all data then, and must not be taken down."""
     if is_without_engine():  # so it has moved no data
@@ -80,8 +97,10 @@ def require_complete_source(stack: str) -> None:
 
 def give_up(stack: str) -> None:
     """Open the source, and forget the migration. Raises CheckFailed when that has to wait: nobody else knows its users' rules."""
+    record = read_record(stack)
     try:
-        release_source(stack)
+        if record and not _has_ended(record.source):
+            release_source(stack)
     except ToolkitError as error:
         raise _not_released(stack, error) from None
     forget_everything(stack)
