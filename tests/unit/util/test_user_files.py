@@ -10,10 +10,10 @@ from tests.unit.backup.test_private_ca import CERTIFICATE
 from tests.unit.security.company import issued
 from topologies.commands.backup import passphrase
 from topologies.commands.drill import read_origin
-from topologies.commands.migrate import LoginFiles, _login
 from topologies.drills.definition import CATALOGUE, find, read
 from topologies.errors import InvalidInput
 from topologies.migration.source import SourceAddress
+from topologies.migration.source_login import LoginFiles, read_login
 from topologies.operations.standby.source import read_source
 from topologies.security.ca_folder import read_ca_folder
 from topologies.spec.fields.backup import BackupSettings
@@ -44,7 +44,7 @@ def test_the_login_of_a_standby(saved, tmp_path):
 
 def test_the_login_of_a_migration(saved):
     files = LoginFiles(password=saved("password", "sécret\n"), authority=saved("ca", BUNDLE), certificate=None, key=None)
-    login = _login(SourceAddress.parse("rediss://source:6379"), files)
+    login = read_login(SourceAddress.parse("rediss://source:6379"), files)
     assert login.password == "sécret"
     assert login.ca.endswith(CERTIFICATE)
 
