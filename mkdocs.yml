@@ -54,6 +54,7 @@ nav:
       - Docker Compose: guide/compose.md
       - One URL through failovers: guide/endpoint.md
       - Test your application: guide/testing.md
+      - Verify a topology in CI: guide/ci.md
       - Move in from a running Redis: guide/migrate.md
       - Caching: guide/caching.md
       - Recipes and workloads: guide/applications.md

@@ -5,7 +5,7 @@ import shlex
 import shutil
 import subprocess
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from dataclasses import dataclass
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
@@ -18,7 +18,7 @@ import pytest
 import yaml
 
 from tests.live.harness import ROOT, build_image, engine, fresh_name
-from tests.live.programs import IMAGE, Program, removed_at_the_end
+from tests.live.programs import IMAGE, Program
 
 pytestmark = pytest.mark.live
 
@@ -34,7 +34,7 @@ Standalone("cache", memory={"maxmemory": "64mb"})
 queue = Sentinel("queue", sentinel={"count": pulumi.Config().require_int("sentinels")})
 docker.Container(
     "web",
-    name=f"{pulumi.get_project()}-web",
+    name=f"{pulumi.get_project()}-{pulumi.get_stack()}-web",
     image="IMAGE",
     entrypoints=["sleep", "infinity"],
     networks_advanced=[{"name": queue.network}],
@@ -107,12 +107,12 @@ def runner(installation: Path, tmp_path: Path) -> Runner:
 
 
 @pytest.fixture
-def repository(tmp_path: Path) -> Iterator[Program]:
+def repository(tmp_path: Path) -> Program:
     """A repository with a branch main, in which the program is not committed yet. The stack is the name of its Pulumi project."""
     build_image("redis-8.0")
     folder = tmp_path / PROJECT
     folder.mkdir()
-    name = fresh_name("ci", lambda name: [f"{name}-ci-cache", f"{name}-ci-queue"])
+    name = fresh_name("ci")
     (folder / "Pulumi.yaml").write_text(PULUMI.format(name=name))
     (folder / "__main__.py").write_text(PROGRAM)
     (folder / ".venv").symlink_to(Path(sys.prefix))
@@ -123,8 +123,7 @@ def repository(tmp_path: Path) -> Iterator[Program]:
     program = Program(tmp_path, name, env)
     for command in ("init -q -b main", "add .gitignore", "commit -q -m First"):
         program.run("git", *command.split())
-    with removed_at_the_end([], f"{name}-ci-cache", f"{name}-ci-queue"):
-        yield program
+    return program
 
 
 def commit(repository: Program, sentinels: int) -> None:
@@ -149,7 +148,7 @@ def test_a_change_that_breaks_a_quorum_is_refused_and_the_comment_says_why(repos
     repository.run("git", "switch", "-q", "-c", "change")
     commit(repository, 2)
     refused, reports = check(repository, "queue/switchover")
-    assert refused.returncode == 1 and "this change is refused" in refused.stdout, refused.stdout + refused.stderr
+    assert refused.returncode == 65 and "this change is refused" in refused.stdout, refused.stdout + refused.stderr
     comment = (reports / "comment.md").read_text()
     assert "sentinel.count is 2 but a failover needs a majority of all sentinels, so none may be down; use 3 or 5" in comment
     assert "Traceback" not in comment
@@ -169,13 +168,15 @@ class Forge(BaseHTTPRequestHandler):
 
 
 def gitlab_job(template: dict[str, Any], forge: str) -> tuple[dict[str, str], str]:
-    """Variables and script of the job, as a runner with the shell executor runs them: the last part also after a failure."""
+    """Variables and script of the job, as a runner runs them: the last part also after a failure."""
     job = template["redis-topology"]
     given = {"CI_MERGE_REQUEST_TARGET_BRANCH_NAME": "main", "CI_API_V4_URL": forge, "GITLAB_TOKEN": TOKEN}
     given |= {"CI_PROJECT_ID": "7", "CI_MERGE_REQUEST_IID": "3"}
     lines = "\n".join(["set -eo pipefail", *job["before_script"], *job["script"]])
     after = "\n".join(job["after_script"])
-    return job["variables"] | given, f"bash -c {shlex.quote(lines)}; code=$?; bash -c {shlex.quote(after)}; exit $code"
+    # This runner has the engine's socket, and Pulumi's plugins. tests/live/ci has Docker-in-Docker.
+    own = {name: value for name, value in job["variables"].items() if not name.startswith(("DOCKER_", "PULUMI_", "REDIS_"))}
+    return own | given, f"bash -c {shlex.quote(lines)}; code=$?; bash -c {shlex.quote(after)}; exit $code"
 
 
 def github_job(template: dict[str, Any], _forge: str) -> tuple[dict[str, str], str]:
@@ -196,7 +197,7 @@ def test_the_templates_accept_a_harmless_change(repository: Program, service: Ca
     repository.run("git", "switch", "-q", "-c", "change")
     commit(repository, 5)
     name = service.__name__.removesuffix("_job")
-    template = yaml.safe_load((ROOT / "examples" / "ci" / f"{name}.yml").read_text())
+    template = yaml.safe_load((ROOT / "examples" / "ci" / f"{name}-pulumi.yml").read_text())
     with ThreadingHTTPServer(("127.0.0.1", 0), Forge) as forge:
         Thread(target=forge.serve_forever, daemon=True).start()
         variables, script = service(template, f"http://127.0.0.1:{forge.server_port}")

@@ -1,4 +1,4 @@
-"""The GitHub Action hands its inputs to `redis-topologies run` as they are."""
+"""The GitHub Action hands its inputs to `redis-topologies run` or `verify` as they are."""
 
 import os
 import subprocess
@@ -17,10 +17,14 @@ SHELL = ["--", "bash", "--noprofile", "--norc", "-eo", "pipefail", "-c", SCRIPT]
 @pytest.mark.parametrize(
     ("inputs", "arguments"),
     [
-        ({}, ["standalone"]),
+        ({}, ["run", "standalone", *SHELL]),
+        (
+            {"run": "", "spec": "shop.yaml", "drills": "crash-primary\nswitchover"},
+            ["verify", "shop.yaml", "--drill=crash-primary", "--drill=switchover", "--report=reports"],
+        ),
         (
             {"spec": "my shop.yaml", "fault": "switchover", "after": "3", "set": "tls=required\n\nusers.a=~* +@all\n"},
-            ["my shop.yaml", "--fault=switchover", "--after=3", "--set=tls=required", "--set=users.a=~* +@all"],
+            ["run", "my shop.yaml", "--fault=switchover", "--after=3", "--set=tls=required", "--set=users.a=~* +@all", *SHELL],
         ),
     ],
 )
@@ -34,7 +38,7 @@ def test_inputs_become_arguments_and_the_exit_code_is_passed_on(tmp_path, inputs
     env = {name: given[value.split()[1].removeprefix("inputs.")] for name, value in step["env"].items()}
     env |= {"RUNNER_TEMP": str(tmp_path), "PATH": os.environ["PATH"]}
     done = subprocess.run(["bash", "-eo", "pipefail", "-c", step["run"]], env=env, capture_output=True, text=True, check=False)
-    assert (done.returncode, done.stdout.split("\0")[:-1]) == (7, ["run", *arguments, *SHELL])
+    assert (done.returncode, done.stdout.split("\0")[:-1]) == (7, arguments)
 
 
 def test_it_names_every_fault():

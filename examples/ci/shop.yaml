@@ -1,0 +1,5 @@
+topology: sentinel
+replicas: 2
+endpoint: {}
+memory:
+  maxmemory: 64mb

@@ -1,0 +1,127 @@
+"""The steps of examples/ci as they are written, in jobs that are containers, and after a job that was killed."""
+
+import re
+import shlex
+import subprocess
+from xml.etree import ElementTree
+
+import pytest
+import yaml
+
+from tests.live.ci_jobs import EXAMPLES, IMAGES, WORK, ci_runner
+from tests.live.harness import ROOT
+from tests.live.new_user import wheel_of
+from tests.waiting import wait_until
+
+pytestmark = pytest.mark.live
+
+
+@pytest.fixture
+def runner(installation):
+    with ci_runner(installation) as made:
+        yield made
+
+
+def gitlab(runner):
+    """Docker-in-Docker with TLS, as root. The runner restores the cache."""
+    job = yaml.safe_load((EXAMPLES / "gitlab.yml").read_text())["redis-topology"]
+    (cached,) = job["cache"]["paths"]
+    steps = [f"mkdir .cache; ln -s {runner.cache} {cached}", *job["script"]]
+    return {"way": "dind", "variables": job["variables"], "user": "0"}, steps
+
+
+def jenkins(_runner):
+    """The engine's socket, and a user id with neither a name nor a home folder."""
+    return {"way": "socket"}, re.findall(r"^ +sh '(.*)'$", (EXAMPLES / "Jenkinsfile").read_text(), re.MULTILINE)
+
+
+def github(runner):
+    """The action in a job with `container:`. The steps that are other actions are done by the rig."""
+    workflow = yaml.safe_load((EXAMPLES / "github.yml").read_text())
+    (given,) = (step["with"] for step in workflow["jobs"]["verify"]["steps"] if "redis-topologies" in step["uses"])
+    action = yaml.safe_load((ROOT / "action.yml").read_text())
+    values = {f"inputs.{name}": given.get(name, declared["default"]) for name, declared in action["inputs"].items()}
+    values["steps.python.outputs.python-path"] = "python"
+    steps = [f"ln -s {runner.cache} /tmp/redis-topologies-images"]
+    for step in action["runs"]["steps"]:
+        if "run" in step:
+            exports = [f"export {name}={shlex.quote(values[value.split()[1]])}" for name, value in step["env"].items()]
+            steps.append("\n".join([*exports, step["run"]]))
+    variables = {"RUNNER_TEMP": "/tmp", "GITHUB_ACTION_PATH": wheel_of(runner.installation), "GITHUB_OUTPUT": f"{WORK}/output"}  # noqa: S108
+    return {"way": "socket", "variables": variables}, steps
+
+
+@pytest.mark.parametrize(
+    "service",
+    [
+        pytest.param(gitlab, marks=[pytest.mark.release, pytest.mark.separate(seconds=90)]),
+        pytest.param(jenkins, marks=[pytest.mark.release, pytest.mark.separate(seconds=90)]),
+        github,
+    ],
+)
+def test_an_example_verifies_its_spec_after_a_killed_job(runner, service):
+    settings, steps = service(runner)
+    *setup, last = map(runner.installable, steps)
+    with runner.job(**settings) as killed:
+        for step in setup:
+            killed.run(step)
+        step = subprocess.Popen(killed.command(last), stdin=subprocess.DEVNULL)
+        wait_until("the nodes", lambda: "" if runner.running("sentinel-3") or step.poll() is not None else "none", 200)
+        assert step.poll() is None
+    step.wait()
+    wait_until("the end of the killed job's containers", lambda: " ".join(runner.running()), 90)
+    assert runner.left()
+
+    with runner.job(**settings) as job:
+        for step in (*setup, last):
+            job.run(step)
+        assert runner.left() == []
+        for part in ("verify", "crash-primary"):
+            suite = ElementTree.fromstring(job.run(f"cat reports/{part}/junit.xml"))  # noqa: S314 - our own file
+            assert (suite.get("name"), suite.get("failures"), suite.get("errors")) == (f"{part} on shop", "0", "0")
+            assert int(suite.get("tests")) > 0 and float(suite.get("time")) > 0
+
+
+PROGRAM = """
+import pulumi, pulumi_docker as docker
+from topologies import Standalone
+
+cache = Standalone("cache", engine={"image": "IMAGE"}, objectives={"unavailable": {"restart": "any"}})
+name, network = f"web-{pulumi.get_stack()}", [{"name": cache.network}]
+docker.Container("web", name=name, image="IMAGE", entrypoints=["sleep", "infinity"], networks_advanced=network)
+""".replace("IMAGE", IMAGES[0])
+REPOSITORY = """
+git init -q -b main; git config user.email test@example.com; git config user.name test
+git commit -q --allow-empty -m First; git update-ref refs/remotes/origin/main HEAD; git add .; git commit -q -m Change
+"""
+
+
+def test_the_job_of_a_pulumi_program_passes_after_a_killed_one(runner):
+    template = yaml.safe_load((EXAMPLES / "gitlab-pulumi.yml").read_text())["redis-topology"]
+    variables = {name: value.replace("$CI_PROJECT_DIR", WORK) for name, value in template["variables"].items()}
+    variables |= {"CI_MERGE_REQUEST_TARGET_BRANCH_NAME": "main", "DRILLS": "crash-restart", "HOME": WORK}
+    script = "\n".join([*template["before_script"], *template["script"]])
+
+    def check_out(job):
+        job.write("infrastructure/check.sh", (EXAMPLES / "check.sh").read_text())
+        job.write("infrastructure/Pulumi.yaml", "name: shop\nruntime: {name: python, options: {virtualenv: .venv}}")
+        job.write("infrastructure/__main__.py", PROGRAM)
+        job.write("infrastructure/requirements.txt", wheel_of(runner.installation))
+        job.run(f"git config --global safe.directory '*'; {REPOSITORY}")
+        job.run(f"mkdir -p .cache/pulumi; ln -s {runner.cache} .cache/; ln -s {runner.installation}/plugins .cache/pulumi/")
+
+    with runner.job("dind", variables) as killed:
+        check_out(killed)
+        step = subprocess.Popen(killed.command(script), stdin=subprocess.DEVNULL)
+        wait_until("the program", lambda: "" if runner.running("web-") or step.poll() is not None else "none", 300)
+        assert step.poll() is None
+        (own_container,) = runner.running("web-")
+    step.wait()
+
+    with runner.job("dind", variables) as job:
+        check_out(job)
+        job.run(script)
+        wait_until("the end of the tunnel", lambda: " ".join(runner.running("-tunnel-")), 30)
+        assert runner.left() == [own_container], "only a container of the user's program is not ours to remove"
+        assert "what this change does" in job.run("cat reports/comment.md")
+        assert job.run("ls reports/*/junit.xml").split() == ["reports/crash-restart/junit.xml", "reports/verify-cache/junit.xml"]
