@@ -22,6 +22,7 @@ from rich.table import Table
 
 from bench import (
     backups,
+    ci_job,
     drill_overhead,
     encryption,
     endpoint,
@@ -54,6 +55,8 @@ COMPARISONS: dict[str, Callable[[int], list[Comparison]]] = {
     "drill": drill_overhead.compare,
     "tls": encryption.compare,
     "sandbox": sandboxes.compare,
+    "ci": ci_job.compare_warm,
+    "cold-ci": ci_job.compare_cold,
     "lost": failover.compare_lost,
     "endpoint": endpoint.compare,
     "after-switchover": endpoint.compare_after_switchover,
