@@ -1,0 +1,58 @@
+"""`verify FILE` on each topology, and what it reports of a spec that does not keep its promise."""
+
+import json
+import os
+import sys
+from xml.etree import ElementTree
+
+import pytest
+import yaml
+
+from tests.live.harness import build_image, run
+from topologies.errors import ExitCode
+
+pytestmark = pytest.mark.live
+
+ENGINE = {"image": "redis-topologies/node:redis-8.0"}
+ANY_TIME = {
+    "unavailable": dict.fromkeys(("crash", "restart", "switchover"), "any"),
+    "others_unavailable": "any",
+    "redundancy": "any",
+}
+
+
+def verify(folder, spec, *drills):
+    build_image("redis-8.0")
+    (folder / "shop.yaml").write_text(yaml.safe_dump({"engine": ENGINE, "objectives": ANY_TIME, **spec}))
+    arguments = [str(folder / "shop.yaml"), *(f"--drill={drill}" for drill in drills), "--report", str(folder), "--json"]
+    return run([sys.executable, "-m", "topologies.commands", "verify", *arguments], dict(os.environ))
+
+
+def problems_in(folder):
+    suite = ElementTree.parse(folder / "junit.xml").getroot()  # noqa: S314 - our own file
+    return [problem.tag for case in suite for problem in case]
+
+
+@pytest.mark.parametrize(
+    ("spec", "drill"),
+    [
+        ({"topology": "replication", "password_only_login": True, "backup": {"schedule": "0 3 * * *"}}, "switchover"),
+        ({"topology": "cluster", "shards": 4, "replicas": 0, "tls": "required"}, None),
+    ],
+    ids=["replication", "cluster"],
+)
+def test_the_stack_is_that_of_the_spec(tmp_path, spec, drill):
+    result = json.loads(verify(tmp_path, spec, *filter(None, [drill])).ok().output)
+    assert result["left_out"] == [section for section in spec if section == "backup"]
+    assert [summary["result"] for summary in result["drills"]] == (["met"] if drill else [])
+    assert ("node-4-1" in {check["subject"] for check in result["checks"]}) == ("shards" in spec)
+    assert problems_in(tmp_path / "verify") == []
+
+
+def test_a_missed_objective_and_a_refused_drill_are_in_the_reports(tmp_path):
+    spec = {"topology": "replication", "replicas": 1, "objectives": {"unavailable": {"restart": 0.01}}}
+    done = verify(tmp_path, spec, "crash-endpoint", "crash-restart").failed(ExitCode.MISSED)
+    assert [summary["result"] for summary in json.loads(done.output)["drills"]] == ["refused", "missed"]
+    assert problems_in(tmp_path / "verify") == []
+    assert "failure" in problems_in(tmp_path / "crash-restart")
+    assert problems_in(tmp_path / "crash-endpoint") == ["failure"]
