@@ -110,7 +110,8 @@ def require_running(container: str, engine: str) -> None:
     try:
         answer = subprocess.run(command, capture_output=True, text=True, timeout=20, check=False)
     except FileNotFoundError:
-        raise Unreachable("docker is not on PATH; install it, or use --host with a client of your own") from None
+        missing = "docker is not on PATH; install it, or use --host with a client of your own"
+        raise Unreachable(missing, Remedy.DOCTOR(when="to see what else is missing")) from None
     except subprocess.TimeoutExpired:
         raise Unreachable("the Docker engine did not answer within 20 s", Remedy.DOCKER(engine, "info")) from None
     if answer.returncode != 0:

@@ -8,7 +8,6 @@ import pytest
 
 from tests.live.docker_hosts import ADDRESSES, HOSTS, three_hosts
 from tests.live.harness import Stack, build_image, fresh_name
-from topologies.errors import ExitCode
 from topologies.servers.application_client import application_client
 
 pytestmark = pytest.mark.full
@@ -46,7 +45,7 @@ def test_a_backup_is_verified_and_restored_and_a_snapshot_is_replayed(remote, tm
     machines.docker("a", "cp", f"redis-{stack.name}-node-1:/data/dump.rdb", str(tmp_path))
 
     stack.script("backup", "create").ok()
-    stack.script("backup", "rehearse").failed(ExitCode.UNREACHABLE).says("needs Docker on this machine")
+    stack.script("backup", "rehearse").ok()
     restored = json.loads(stack.script("restore", "--replace", "--compare-digest", "--json").ok().output)
     assert restored["digest"]["compared_keys"] == len(data)
 

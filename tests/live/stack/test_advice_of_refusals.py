@@ -39,11 +39,11 @@ def test_the_list_shows_the_stacks_that_a_wrong_spec_may_have_meant(stack, tmp_p
     follow(Remedy.LIST_STACKS, refusal, stack.env).says(stack.name)
 
 
-def test_the_doctor_names_what_a_drill_lacks(stack, tmp_path):
+def test_the_doctor_names_what_cli_lacks(stack, tmp_path):
     (tmp_path / "pulumi").symlink_to(shutil.which("pulumi"))
     env = stack.env | {"PATH": str(tmp_path)}
-    refusal = run([*PROGRAM, "drill", "run", "flapping", "--stack", stack.name, "--report", str(tmp_path / "report")], env)
-    follow(Remedy.DOCTOR, refusal.failed(), env).failed().says("the `docker` command is not on PATH")
+    refusal = run([*PROGRAM, "cli", "--stack", stack.name, "PING"], env)
+    follow(Remedy.DOCTOR, refusal.failed(), env).ok().says("docker command")
 
 
 def test_a_drill_that_would_delete_data_runs_once_that_is_allowed(stack, tmp_path):

@@ -215,12 +215,9 @@ class _NotStarted(Unreachable):
 
 
 def start_process(command: list[str]) -> "subprocess.Popen[bytes]":
-    try:
-        return subprocess.Popen(
-            command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, start_new_session=True
-        )
-    except FileNotFoundError:
-        raise Unreachable(f"{command[0]} is not on PATH; backups need Docker's command line") from None
+    return subprocess.Popen(
+        command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, start_new_session=True
+    )
 
 
 def _converse(process: "subprocess.Popen[bytes]", lines: bytes, handle: Callable[[Message], None]) -> Done:

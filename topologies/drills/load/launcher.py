@@ -17,8 +17,7 @@ from typing import Any, Self
 
 from topologies.docker.containers.container_code import bootstrap, pack
 from topologies.drills.load.client_containers import ClientContainer, StartedContainer
-from topologies.errors import ToolkitError, Unreachable
-from topologies.remedies import Remedy
+from topologies.errors import ToolkitError
 
 READY_SECONDS = 30.0
 CLOCK_ROUNDS = 9
@@ -54,19 +53,14 @@ class ClientProcess:
         self._keep = keep
         self._answers: queue.Queue[dict[str, Any] | None] = queue.Queue()
         self._messages: deque[str] = deque(maxlen=20)
-        try:
-            self._process = subprocess.Popen(
-                [*command, bootstrap(module)],
-                stdin=subprocess.PIPE,
-                stdout=subprocess.PIPE,
-                stderr=subprocess.PIPE,
-                bufsize=0,
-                start_new_session=True,  # Ctrl-C is for the drill, which then stops the load itself
-            )
-        except FileNotFoundError:
-            raise Unreachable(
-                f"{command[0]} is not on PATH; install it", Remedy.DOCTOR(when="to see what else is missing")
-            ) from None
+        self._process = subprocess.Popen(
+            [*command, bootstrap(module)],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE,
+            bufsize=0,
+            start_new_session=True,  # Ctrl-C is for the drill, which then stops the load itself
+        )
         self._threads = [threading.Thread(target=job, daemon=True) for job in (self._read_history, self._read_answers)]
         for thread in self._threads:
             thread.start()
