@@ -31,7 +31,7 @@ from topologies.stack.pulumi_cli import install
 from topologies.util.byte_sizes import format_bytes
 
 PURPOSE = "doctor"
-ANY_STACK = "a stack"
+ANY_STACK = "stacks"
 ANSWER_SECONDS = 15
 NODE_IMAGES = tuple(f"{repository}:" for repository in (BUILT_REPOSITORY, *OFFICIAL_REPOSITORIES.values()))
 NEEDED_BYTES, ADVISED_BYTES = 1024**3, 5 * 1024**3

@@ -6,6 +6,7 @@ All connections share its input and output, and it ends when this process does, 
 """
 
 import asyncio
+import secrets
 import socket
 import sys
 import threading
@@ -126,6 +127,7 @@ async def _start_far_end(stack: str) -> multiplexer.Multiplexer:
         image=CLIENT_IMAGE,
         command=["python3", "-c", Path(multiplexer.__file__).read_text(encoding="utf-8")],
         labels=owned_objects.labels(PURPOSE, stack),
+        name=f"redis-{stack}-tunnel-{secrets.token_hex(3)}",  # each job has its own
         network="host",
         memory_mib=512,
     )
