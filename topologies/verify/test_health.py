@@ -8,7 +8,7 @@ import pytest
 from topologies.checks.examination import examine_stack
 from topologies.docker.engine.exposure import exposure_warning, forwards_from_neighbours
 from topologies.docker.engine.kernel_settings import BACKLOG, OVERCOMMIT, READ_KERNEL, kernel_hints, parse_kernel
-from topologies.docker.engine.virtual_machine import runs_in_vm
+from topologies.docker.engine.virtual_machine import is_surely_in_vm
 from topologies.health.diagnosing.diagnosis import diagnose
 from topologies.health.diagnosing.problem_types import StackState
 from topologies.stack.inventory import Access, Inventory
@@ -53,7 +53,7 @@ def test_what_the_machine_could_do_better_is_reported(node: Subject, record_prop
     settings = parse_kernel(node.shell(READ_KERNEL))
     assert {OVERCOMMIT, BACKLOG} <= {path for path, value in settings.items() if value}, f"{node.name} shows only {settings}"
     for hint in kernel_hints(
-        settings, node.entry.docker_host, runs_in_vm(node.access.inventory.engine_address(node.entry.docker_host))
+        settings, node.entry.docker_host, is_surely_in_vm(node.access.inventory.engine_address(node.entry.docker_host))
     ):
         record_property(HINT, hint)
 

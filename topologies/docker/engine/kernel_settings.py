@@ -4,7 +4,7 @@ import subprocess
 from collections.abc import Mapping
 
 from topologies.docker.engine.docker_cli import exec_command
-from topologies.docker.engine.virtual_machine import runs_in_vm
+from topologies.docker.engine.virtual_machine import is_surely_in_vm
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.inventory import Inventory
 
@@ -88,5 +88,5 @@ def host_hints(inventory: Inventory, running: list[str]) -> tuple[str, ...]:
         if node is not None:
             found = read_kernel(node.container, inventory.engine_address(host))
             hosts.setdefault(tuple(sorted(found.items())), []).append(host)
-    is_vm = not inventory.is_on_hosts and runs_in_vm()
+    is_vm = not inventory.is_on_hosts and is_surely_in_vm()
     return tuple(hint for found, names in hosts.items() for hint in kernel_hints(dict(found), ", ".join(sorted(names)), is_vm))

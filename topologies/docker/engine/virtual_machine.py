@@ -30,6 +30,11 @@ def runs_in_vm(host: str = LOCAL_HOST) -> bool:
     return not shares_this_machine(info) if info else sys.platform != "linux"
 
 
+def is_surely_in_vm(host: str = LOCAL_HOST) -> bool:
+    """Like `runs_in_vm`, for advice. From a job's container, an engine on the same machine looks as if it ran in one."""
+    return runs_in_vm(host) and not is_engine_remote()
+
+
 def hides_containers() -> bool:
     """Whether programs on this machine reach the containers of its engine only through published ports."""
     if is_engine_remote():
