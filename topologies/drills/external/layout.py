@@ -11,10 +11,14 @@ from topologies.drills.external.address import Address, Server, name_of
 from topologies.errors import NotOurs, Unreachable, UsageError
 from topologies.servers.connect import open_client
 from topologies.servers.timeouts import Timeouts
+from topologies.util.waiting import retry
 
 FIRST_TIMEOUTS = Timeouts(connect_seconds=5.0, command_seconds=5.0)
 LOOK_TIMEOUTS = Timeouts(connect_seconds=1.0, command_seconds=1.0)
 """For looks during the drill, when some servers are expected to be silent."""
+SENTINEL_INFO_SECONDS = 12.0
+"""A sentinel reads the identity of its primary every ten seconds, so it lags behind a restart."""
+POLL_SECONDS = 0.5
 
 
 class LoginRefused(Unreachable):
@@ -149,8 +153,9 @@ def _behind_sentinel(client: Any, address: Address, login: Login) -> Layout:
     if service not in watched:
         names = ", ".join(sorted(watched)) or "nothing"
         raise UsageError(f"the sentinel at {address} watches {names}; write the name behind the address: /NAME")
-    primary = _server_of(watched[service])
-    _require_identity(address, primary, str(watched[service].get("runid", "")))
+    primary = retry(
+        "the sentinel", lambda: _proven_primary(client, address, service), SENTINEL_INFO_SECONDS, POLL_SECONDS, on=NotOurs
+    )
     replicas: list[Any] = []
     others: list[Any] = []
     with suppress(redis.ResponseError):  # a client can do without both lists
@@ -170,8 +175,11 @@ def _server_of(entry: Mapping[str, Any]) -> Server:
     return str(entry["ip"]), int(entry["port"])
 
 
-def _require_identity(address: Address, primary: Server, run_id: str) -> None:
+def _proven_primary(sentinel: Any, address: Address, service: str) -> Server:
     """Behind port forwarding or NAT, another server may answer at the address that a sentinel names."""
+    entry = sentinel.sentinel_masters()[service]
+    primary = _server_of(entry)
+    run_id = str(entry.get("runid", ""))
     try:
         with connect(address, primary, FIRST_TIMEOUTS) as client:
             found = read_info(client).get("run_id")
@@ -182,6 +190,7 @@ def _require_identity(address: Address, primary: Server, run_id: str) -> None:
             f"{address} names {name_of(primary)} as its primary, but from this machine another server answers there; "
             "nothing was written. Run the drill where its clients run"
         )
+    return primary
 
 
 def cluster_layout(client: Any, asked_host: str) -> Layout:
