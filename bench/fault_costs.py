@@ -27,7 +27,8 @@ from topologies.spec.ports_and_subnets import SENTINEL_PORT
 ADDRESS_INDEX = {"sentinel": 59, "cluster": 60}
 RATE, CLIENTS = 300, 6
 PAUSE_SECONDS = 6.0
-"""Longer than the node timeout, so that no fault meets the election of the one before it."""
+ELECTION_SECONDS = 21.0
+"""A cluster remembers an election for four node timeouts, and a dead process gets no fast failover within that time."""
 
 
 @dataclass(frozen=True)
@@ -95,7 +96,8 @@ def measure(setup: Setup, rounds: int) -> dict[str, list[DrillReport]]:
     for _ in range(rounds):
         for name, fault in FAULTS.items():
             await_replicas(setup.target)
-            time.sleep(PAUSE_SECONDS)
+            needs_quiet_cluster = fault is dead_process and setup.target.topology == "cluster"
+            time.sleep(ELECTION_SECONDS if needs_quiet_cluster else PAUSE_SECONDS)
             with tempfile.TemporaryDirectory() as folder, redis.under_load(report=folder, rate=RATE, clients=CLIENTS) as drill:
                 fault(setup.target, redis)
             print(f"{setup.name}, {name}: {drill.report.summary}", flush=True)
