@@ -41,7 +41,8 @@ def stack(user):
     ("setting", "code", "reason"),
     [
         pytest.param("tls=required", ExitCode.INVALID, "use tls: preferred first", id="program"),
-        pytest.param("limits.processes=999", ExitCode.MISSED, "Nothing was replaced", id="provider"),
+        pytest.param("limits.processes=999", ExitCode.INVALID, "would lose its 1 key", id="replacement"),
+        pytest.param("parameters.io-threads=2", ExitCode.MISSED, "would lose its 1 key", id="provider"),
     ],
 )
 def test_a_refusal_is_told_once_without_pulumi_s_remarks(user, stack, setting, code, reason):

@@ -62,7 +62,7 @@ def data_loss(observation: Observation, inventory: Inventory, name: str) -> Mess
     has_other_copy = state.follows_other_site if state.is_standby else inventory.replicas
     if has_other_copy or accepts_loss(inventory):
         return None
-    accept = Remedy.UP_WITH_LOSS(inventory.stack, when="if they are not needed", gives_up="them")
+    accept = Remedy.UP_WITH_LOSS(inventory.stack, when="if they are not needed", gives_up="that data")
     if keys := _keys_in_memory_only(state):
         return advised(
             f"{name} has to stop, and would lose its {plural(keys, 'key')}, because it writes none to disk (persistence.policy) "
