@@ -12,7 +12,7 @@ import yaml
 
 from topologies.paths import PROJECT_FOLDER
 
-PATTERNS = ("*.md", "docs/**/*.md", "examples/*/README.md")
+PATTERNS = ("*.md", "docs/**/*.md", "examples/*/README.md", "bench/*.md", "toolchain/*.md")
 PAGES = sorted(page for pattern in PATTERNS for page in PROJECT_FOLDER.glob(pattern))
 LINK = re.compile(r"\[[^\]]*\]\((?!https?:|mailto:)([^)\s]+)\)")
 HEADING = re.compile(r"^#+ +(.+?)\s*$", re.MULTILINE)
@@ -54,3 +54,10 @@ def test_code_blocks_are_valid(page: Path) -> None:
     for language, text in BLOCK.findall(page.read_text()):
         if language in READERS:
             READERS[language](text)
+
+
+@pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(PROJECT_FOLDER)))
+def test_shell_blocks_have_no_comments(page: Path) -> None:
+    """An interactive zsh, the shell of macOS, takes a pasted comment for arguments."""
+    blocks = [text for language, text in BLOCK.findall(page.read_text()) if language in ("sh", "bash")]
+    assert re.findall(r"(?:^|\s)#.*", "".join(blocks)) == []
