@@ -28,7 +28,7 @@ def compare(rounds: int) -> list[Comparison]:
         alone = _rates(_ways(stack), rounds)
     with throwaway_stack({"topology": "sentinel", "endpoint": {}}, "bench", "url") as stack:
         ways = _ways(stack)
-        with _bare_haproxy(stack.access.inventory, ways["direct"]) as bare:
+        with bare_haproxy(stack.access.inventory, ways["direct"]) as bare:
             proxied = _rates({**ways, "bare": bare}, rounds)
 
     def ratio(name: str, rates: Rates, way: str, peer: str = "direct", target: float | None = None) -> Comparison:
@@ -69,7 +69,7 @@ def _rates(ways: Mapping[str, Server], rounds: int) -> Rates:
 
 
 @contextmanager
-def _bare_haproxy(inventory: Inventory, primary: Server) -> Iterator[Server]:
+def bare_haproxy(inventory: Inventory, primary: Server) -> Iterator[Server]:
     """The endpoint's HAProxy with its own defaults: one fixed server, and no scripts."""
     address, (host, port) = inventory.network.address(BARE_OCTET), primary.address
     lines = ("global", "maxconn 1000", "listen bare", "mode tcp", f"bind :{BARE_PORT}", f"server primary {host}:{port}")
@@ -77,11 +77,14 @@ def _bare_haproxy(inventory: Inventory, primary: Server) -> Iterator[Server]:
     options = ("--label", "redis-topologies-bench=bare", "--network", inventory.network.name, "--ip", address)
     container = docker("run", "-d", *options, "--entrypoint", "sh", IMAGE, "-c", script, "sh", *lines).strip()
     try:
-        wait_until("HAProxy", lambda: "" if BARE_PORT in _listeners(container) else "it does not listen", 30)
+        await_listener(container)
         yield Server((address, BARE_PORT))
     finally:
         docker("rm", "-f", "-v", container)
 
 
-def _listeners(container: str) -> frozenset[int]:
-    return parse_listeners(docker("exec", container, "cat", "/proc/net/tcp"))
+def await_listener(container: str) -> None:
+    def missing() -> str:
+        return "" if BARE_PORT in parse_listeners(docker("exec", container, "cat", "/proc/net/tcp")) else "it does not listen"
+
+    wait_until(f"the container {container:.12}", missing, 30)

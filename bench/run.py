@@ -27,6 +27,7 @@ from bench import (
     encryption,
     endpoint,
     failover,
+    forwarder,
     idle,
     migrating,
     printed_url,
@@ -61,6 +62,7 @@ COMPARISONS: dict[str, Callable[[int], list[Comparison]]] = {
     "endpoint": endpoint.compare,
     "after-switchover": endpoint.compare_after_switchover,
     "url": printed_url.compare,
+    "compose": forwarder.compare,
     "throughput": throughput.compare,
     "fields": throughput.compare_fields,
 }
