@@ -1,0 +1,3 @@
+services:
+  redis:
+    command: --requirepass ${SECRET} --maxmemory 200mb
