@@ -38,5 +38,8 @@ PLACES = {
     "backups": Place({**CLUSTER, "backup": BACKUP}, ("lose-everything", "point-in-time", "lose-one-shard", "corrupt-backup")),
     "sites": Place(SOURCE, ("lose-site",)),
     "hosts": Place(SPEC_WITH_ZONES, ("slow-host", "isolate-host", "reboot-host", "drain-host", "lose-host", "lose-zone")),
-    "restarts": Place({**SPEC, "healing": {"steady_seconds": 5}}, ("restart-host", "shut-down-host")),
+    "restarts": Place(
+        {**SPEC, "healing": {"steady_seconds": 5}, "backup": {"objectives": {"rpo_seconds": 120, "rto_seconds": 120}}},
+        ("restart-host", "shut-down-host", "lose-one-shard"),
+    ),
 }  # fmt: skip

@@ -28,8 +28,8 @@ def reason_for(name, topology):
     return next((reason for reason, names in NEEDS.items() if name in names), None)
 
 
-def test_every_drill_has_exactly_one_place():
-    assert sorted(name for place in PLACES.values() for name in place.drills) == sorted(DRILLS)
+def test_every_drill_has_a_place():
+    assert {name for place in PLACES.values() for name in place.drills} == set(DRILLS)
 
 
 @pytest.mark.parametrize("place", PLACES.values(), ids=PLACES)

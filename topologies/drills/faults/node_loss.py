@@ -6,7 +6,7 @@ from typing import ClassVar
 
 from docker.errors import APIError, NotFound
 
-from topologies.backup.docker_objects import agent_container
+from topologies.backup.docker_objects import agent_container, file_server_container
 from topologies.docker.state.update_stack import update_stack
 from topologies.docker.volumes.data_volumes import delete_volume
 from topologies.drills.faults.containers import StackContainers
@@ -68,15 +68,17 @@ class RemoveNode(Fault):
     def inject(self) -> str:
         self.containers.each(self.targets, lambda node: self.containers.order(node, "remove", force=True))
         if self.containers.inventory.declared.backup.point_in_time:
-            self._remove_backup_agent()  # it reads the volumes, and Docker removes none that is in use
+            self._remove_archive_readers()
         self.containers.each(self.targets, self._remove_volume)
         return f"{', '.join(self.names)} removed, container and data volume"
 
-    def _remove_backup_agent(self) -> None:
-        """`pulumi up --refresh` creates it again."""
-        name = agent_container(self.containers.inventory.stack)
-        with contextlib.suppress(NotFound):
-            self.containers.client.containers.get(name).remove(force=True)
+    def _remove_archive_readers(self) -> None:
+        """They read the volumes, and Docker removes none that is in use. `pulumi up --refresh` creates them again."""
+        inventory = self.containers.inventory
+        name = file_server_container(inventory.stack) if inventory.is_on_hosts else agent_container(inventory.stack)
+        for node in self.targets:
+            with contextlib.suppress(NotFound):
+                self.containers.engines.of(node).containers.get(name).remove(force=True)
 
     def _remove_volume(self, node: NodeEntry) -> None:
         try:
