@@ -34,6 +34,7 @@ from bench import (
     provisioning,
     reboot,
     resharding,
+    restore_on_hosts,
     rolling_change,
     sandboxes,
     ssh,
@@ -69,6 +70,7 @@ COMPARISONS: dict[str, Callable[[int], list[Comparison]]] = {
 WITH_DATA: dict[str, Callable[[int, float], list[Comparison]]] = {
     "backup": backups.compare_backup,
     "restore": backups.compare_restore,
+    "restore-hosts": restore_on_hosts.compare,
     "reshard": resharding.compare,
     "migrate": migrating.compare,
     "failover": failover.compare,
