@@ -15,6 +15,7 @@ WORST_ROUNDS: Mapping[str, Mapping[float, float]] = {
     "a cluster sandbox is ready, next to docker run and redis-cli": {1: 1.10},
     "reset after a crash and its failover": {1: 1.5},
     "`restore` until writes, next to restic plus loading": {1: 3.37, 10: 1.46},
+    "`restore` until writes on three hosts, next to one host": {1: 1.80},
     "`backup create`, verified, next to a restore until loaded": {1: 4.76, 10: 4.13},
     "`backup create` until stored, next to BGSAVE and a copy": {1: 0.31, 10: 0.56},
     "p99 of clients during `backup create`, next to the time without": {1: 1.93, 10: 4.30},
