@@ -143,6 +143,14 @@ class _Connection(docker.APIClient):
         self.is_podman = podman.HEADER in response.headers
         return response
 
+    def _retrieve_server_version(self) -> str:
+        """Ask with a ping, as the `docker` command does. For /version, the engine starts runc and docker-init each time."""
+        try:
+            version = self.get(f"{self.base_url}/_ping", timeout=self.timeout).headers.get("Api-Version")
+        except requests.RequestException as error:
+            raise DockerException(error) from error
+        return version or super()._retrieve_server_version()  # type: ignore[misc]
+
     def _read_from_socket(self, response: Any, stream: bool, tty: bool = True, demux: bool = False) -> Any:
         """The output of `exec`. docker-py reads it from the bare socket, and so loses what arrives with the headers."""
         if stream or demux:

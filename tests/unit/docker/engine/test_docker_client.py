@@ -47,9 +47,12 @@ def test_an_invalid_ssh_address_is_named():
         docker_client("ssh://deploy@:22")
 
 
+PONG = b"HTTP/1.1 200 OK\r\nConnection: close\r\nApi-Version: 1.41\r\nContent-Length: 2\r\n\r\nOK"
+
+
 @contextmanager
 def engine_that_answers(folder, answer):
-    answers = [answer, b'HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 21\r\n\r\n{"ApiVersion":"1.41"}']
+    answers = [answer, PONG]
 
     class Engine(socketserver.StreamRequestHandler):
         def handle(self):
@@ -76,7 +79,7 @@ def test_a_container_that_ends_while_it_is_measured_is_not_found(tmp_path):
 
 
 def test_an_engine_that_stops_answering_is_named(tmp_path: Path) -> None:
-    answers = [b'HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 21\r\n\r\n{"ApiVersion":"1.41"}']
+    answers = [PONG]
 
     class Engine(socketserver.StreamRequestHandler):
         def handle(self) -> None:
