@@ -11,7 +11,7 @@ from typing import Any
 
 from pydantic.fields import FieldInfo
 
-from topologies.spec.checks.backup import known_time_zones
+from topologies.spec.checks.backup import is_time_zone, known_time_zones
 from topologies.spec.durations import parse_duration, short_form
 from topologies.spec.field_paths import all_fields, choices, general_path, is_section, is_text_field, takes
 
@@ -127,7 +127,7 @@ def _schedule(value: Any) -> Any:
 
 
 def _time_zone(value: Any) -> Any:
-    if not isinstance(value, str) or value in known_time_zones():
+    if not isinstance(value, str) or is_time_zone(value):
         return value
     return next((zone for zone in known_time_zones() if zone.lower() == value.strip().lower()), value)
 

@@ -18,10 +18,14 @@ def known_time_zones() -> frozenset[str]:
     return frozenset(available_timezones() - NO_PLACE)
 
 
+def is_time_zone(name: str) -> bool:
+    return name == "UTC" or name in known_time_zones()  # most specs have that default, and need not wait for the list
+
+
 def time_zone(spec: Spec) -> Iterator[SpecFinding]:
     """Checked here and not when a spec is read again: the inventory may be read on a machine that knows fewer zones."""
     name = spec.backup.time_zone
-    if name not in known_time_zones():
+    if not is_time_zone(name):
         yield refuse("backup.time_zone", name, "which is not a time zone", "write for example UTC or Europe/Berlin")
 
 
