@@ -80,7 +80,7 @@ if [ -z "${PULUMI_CONFIG_PASSPHRASE+set}" ] && [ -z "${PULUMI_CONFIG_PASSPHRASE_
 fi
 private_folder "$PULUMI_HOME" # plugins
 if [ -f "$REPO_ROOT/.venv/.complete" ] && [ -x "$REPO_ROOT/.venv/bin/python" ]; then
-    PYTHONPATH="$REPO_ROOT" "$REPO_ROOT/.venv/bin/python" -P -m toolchain.docker_environment
+    PYTHONPATH="$REPO_ROOT" "$REPO_ROOT/.venv/bin/python" -S -P -m toolchain.docker_environment
 else
     echo "env.sh: this checkout is not set up yet; run make -C '$REPO_ROOT' setup, then source env.sh again" >&2
 fi

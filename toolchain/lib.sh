@@ -47,7 +47,7 @@ within() {
     {
         while kill -0 "$child"; do
             [ "$SECONDS" -le "$deadline" ] || kill -KILL "$child"
-            sleep 0.05
+            sleep 0.01
         done
         wait "$child"
     } 2>/dev/null

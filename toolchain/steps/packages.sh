@@ -23,10 +23,11 @@ has() { command -v "$1"; }
 
 has_python() {
     local name
+    [ ! -f "$REPO_ROOT/.venv/.complete" ] || return 0
     for name in "${PYTHON:-}" python3 python3.14 python3.13 python3.12 python3.11; do
         [ -n "$name" ] && command -v "$name" && "$name" -c 'import ensurepip, sys, venv; sys.exit(sys.version_info < (3, 11))' && return
     done
-    [ -f "$REPO_ROOT/.venv/.complete" ]
+    return 1
 }
 
 # With an engine that runs already, or on another machine (DOCKER_HOST, a context), none has to be installed.

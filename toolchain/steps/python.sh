@@ -29,7 +29,7 @@ find_python() {
 wanted_stamp() { printf '%s %s\n' "$(hash_of requirements.txt topologies/recipes/requirements.txt)" "$REPO_ROOT"; }
 
 is_complete() {
-    [ "$(cat "$STAMP" 2>/dev/null)" = "$(wanted_stamp)" ] && "$VENV/bin/python" -c '' 2>/dev/null
+    [ "$(cat "$STAMP" 2>/dev/null)" = "$(wanted_stamp)" ] && "$VENV/bin/python" -S -c '' 2>/dev/null
 }
 
 pip_install() { "$VENV/bin/python" -m pip install --disable-pip-version-check --no-input --require-hashes "$@"; }
@@ -40,7 +40,7 @@ has_pip() {
     compgen -G "$VENV/lib/python*/site-packages/pip-$version.dist-info" >/dev/null
 }
 
-describe() { "$VENV/bin/python" -c 'import sys; print("%d.%d.%d" % sys.version_info[:3])'; }
+describe() { "$VENV/bin/python" -S -c 'import sys; print("%d.%d.%d" % sys.version_info[:3])'; }
 
 # Starts from an empty folder, so that no package of an earlier set stays.
 make_environment() {
