@@ -2,4 +2,4 @@
 
 import gc
 
-gc.set_threshold(50_000)  # at the default, collecting takes a sixth of a command's start
+gc.set_threshold(200_000)  # above what the imports allocate; at the default, collecting takes a sixth of a command's start

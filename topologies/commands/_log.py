@@ -3,11 +3,13 @@
 Modules write to `logging.getLogger(__name__)` and pass no secret. Masking is the second line of defense, for the text of errors.
 """
 
+import copy
 import logging
 import os
 import re
 import sys
 from collections.abc import Sequence
+from functools import cache
 from io import TextIOWrapper
 from logging.handlers import RotatingFileHandler
 from pathlib import Path
@@ -113,11 +115,16 @@ def add_verbose_option(command: Any) -> None:
     for inner in getattr(command, "commands", {}).values():
         add_verbose_option(inner)
     if not command.context_settings.get("ignore_unknown_options"):
-        template = typer.Typer(add_completion=False)
-        template.command()(_verbose_option)
-        (option,) = typer.main.get_command(template).params
-        option.expose_value = False
-        command.params.append(option)
+        command.params.append(copy.copy(_option()))
+
+
+@cache
+def _option() -> Any:
+    template = typer.Typer(add_completion=False)
+    template.command()(_verbose_option)
+    (option,) = typer.main.get_command(template).params
+    option.expose_value = False
+    return option
 
 
 def _apply(is_given: bool) -> None:

@@ -6,13 +6,10 @@ import json
 import os
 import re
 import sys
-from collections.abc import Iterable
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-from rich.console import Console, ConsoleOptions, RenderableType
-from rich.segment import Segment
-from rich.table import Table
-from rich.text import Text
+if TYPE_CHECKING:
+    from rich.console import Console
 
 WIDTH_WITHOUT_TERMINAL = 120
 _CONTROL = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]")
@@ -21,26 +18,11 @@ _ASCII = {"…": "...", "─": "-", "▶": ">", "·": "*", "●": "*", "○": "o
 _ASCII_FALLBACK = "topologies.ascii"
 
 
-class _Console(Console):
-    """A console that shows control characters as escapes, folds long words in tables, and leaves a broken pipe to `exit_code`."""
-
-    def render_str(self, text: str, **options: Any) -> Text:
-        return super().render_str(printable(text), **options)
-
-    def render(self, renderable: RenderableType, options: ConsoleOptions | None = None) -> Iterable[Segment]:
-        for column in renderable.columns if isinstance(renderable, Table) else ():
-            if not column.no_wrap:
-                column.overflow = "fold"
-        for segment in super().render(renderable, options):  # a `Text` does not pass through `render_str`
-            yield segment if segment.control else segment._replace(text=printable(segment.text))
-
-    def on_broken_pipe(self) -> None:
-        raise BrokenPipeError
-
-
-def make_console(*, stderr: bool = False) -> Console:
+def make_console(*, stderr: bool = False) -> "Console":
     """A console that prints text as it is, and with wide lines for a pipe."""
-    console = _Console(stderr=stderr, highlight=False, markup=False, emoji=False, soft_wrap=stderr)
+    from topologies.commands._console import PlainConsole  # noqa: PLC0415 - slow, and `up` prints plain lines
+
+    console = PlainConsole(stderr=stderr, highlight=False, markup=False, emoji=False, soft_wrap=stderr)
     if not console.is_terminal and "COLUMNS" not in os.environ:
         console.width = WIDTH_WITHOUT_TERMINAL
     return console

@@ -7,12 +7,9 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict, replace
 from datetime import UTC, datetime
 
-from rich.live import Live
-
 from topologies.checks.examination import gather_all_facts
 from topologies.commands._command import make_console, print_json
 from topologies.commands._log import is_verbose
-from topologies.commands._status import data, exit_code_of, view
 from topologies.docker.engine.kernel_settings import host_hints
 from topologies.errors import ExitCode, Unreachable
 from topologies.health.diagnosing.diagnosis import diagnose
@@ -32,20 +29,25 @@ from topologies.stack.stack import Stack
 def show_status(stack: Stack, as_json: bool, watch: bool, interval: float) -> ExitCode:
     access = stack.access()
     inventory = access.inventory
-    with Fleet(access) as fleet, ThreadPoolExecutor(2) as pool:
+    with Fleet(access) as fleet, ThreadPoolExecutor(3) as pool:
         observation = observe_fleet(fleet, inventory)
         # The kernel's settings do not change, so they are shown only on request, or when a node cannot persist its data.
         is_failing = any(node.info and not node.info.persistence.is_ok for node in observation.nodes)
         running = [node.name for node in observation.answering] if as_json or is_failing or is_verbose() else []
         of_hosts = pool.submit(host_hints, inventory, running)
         returned = pool.submit(_returned_hosts, stack, inventory)
-        facts = gather_all_facts(fleet, access, observation)
+        gathering = pool.submit(gather_all_facts, fleet, access, observation)
+        # These two need only CPU time, so they fill the wait for Docker.
+        from topologies.commands._status import data, exit_code_of, view  # noqa: PLC0415
+
+        edits = edit_notes(stack)
+        facts = gathering.result()
         judged = diagnose(replace(facts, notes=(*facts.notes, *returned.result())))
         if judged.causes:
             from topologies.docker.state.state_guard import require_current_state  # noqa: PLC0415 - a healthy stack does not need it
 
             require_current_state(stack)  # an older state would be the real cause
-        hints = of_hosts.result() + _hints(stack, fleet, inventory)
+        hints = of_hosts.result() + edits + _hints(stack, fleet, inventory)
         if watch:
             _watch(fleet, access, hints, as_json, interval)
     if as_json:
@@ -61,7 +63,6 @@ def _hints(stack: Stack, fleet: Fleet, inventory: Inventory) -> tuple[str, ...]:
     """A program's stack gets none about rotations, because asking Pulumi is too slow."""
     now = datetime.now(UTC)
     return (
-        *edit_notes(stack),
         *(use.describe(now) for use in old_password_use(fleet, inventory)),
         *(describe(stack.rotations(), inventory, now) if isinstance(stack, SpecStack) else ()),
         *version_notes(inventory.engine.name, inventory.engine.version),
@@ -79,6 +80,10 @@ def _returned_hosts(stack: Stack, inventory: Inventory) -> tuple[Message, ...]:
 
 def _watch(fleet: Fleet, access: Access, hints: tuple[str, ...], as_json: bool, interval: float) -> None:
     """Refresh the output until Ctrl-C."""
+    from rich.live import Live  # noqa: PLC0415 - slow, and few runs watch
+
+    from topologies.commands._status import data, view  # noqa: PLC0415
+
     inventory = access.inventory
 
     def repeat(show: Callable[[Facts], None]) -> None:

@@ -3,6 +3,8 @@
 Exit code 0 when all is as declared, 10 when the stack is degraded or down, 20 when that is not known, 69 when no node answers.
 """
 
+import importlib
+import sys
 from contextlib import nullcontext
 from typing import Annotated
 
@@ -21,5 +23,17 @@ def main(
 ) -> ExitCode:
     """Show role, shard, slots, lag, memory, keys, persistence and health of every node, and a verdict."""
     with stack.home.deriving_key() if isinstance(stack, SpecStack) else nullcontext():
+        _import_redis_without_telemetry()
         from topologies.commands._status_run import show_status  # noqa: PLC0415 - slow, so it loads while the key is derived
     return show_status(stack, as_json, watch, interval)
+
+
+def _import_redis_without_telemetry() -> None:
+    """redis-py imports OpenTelemetry if it can, and Pulumi installs it. That takes a twentieth of this command's time."""
+    if "opentelemetry" in sys.modules:
+        return
+    sys.modules["opentelemetry"] = None  # type: ignore[assignment]
+    try:
+        importlib.import_module("redis")
+    finally:
+        del sys.modules["opentelemetry"]
