@@ -36,6 +36,7 @@ class StateGuard:
 
     def __init__(self, home: PulumiStack, stack: str, owner: str, engines: Iterable[docker.DockerClient]) -> None:
         self._home, self._stack, self._owner, self._engines = home, stack, owner, tuple(engines)
+        self._copies_at_check: list[StateCopy | None] = []
 
     @classmethod
     def of(cls, stack: Stack, owner: str | None = None) -> "StateGuard":
@@ -55,6 +56,7 @@ class StateGuard:
         is lost for good.
         """
         hosts, copies, local = self._look()
+        self._copies_at_check = [host.copy for host in hosts]
         if not self._is_older(hosts, copies, local):
             return local.generation.following([copy.generation for copy in copies], change)
         newest = self._newest(hosts, copies)
@@ -81,6 +83,13 @@ class StateGuard:
         self._home.import_state(newest.merged_into(self._home.unlock() if resources_in(exported) else {}))
         return newest
 
+    def is_saved(self) -> bool:
+        """Whether `require_current` has found on every host what a local state has now. Reading the hosts again is slow."""
+        if not self._copies_at_check:
+            return False
+        content = StateCopy.of(self._home.local_export(), self._stack).content
+        return all(copy and copy.content == content for copy in self._copies_at_check)
+
     def save(self, running: Generation | None = None) -> None:
         """Write the state to each host whose copy differs. Call it after every update, even a failed one.
 
@@ -91,6 +100,8 @@ class StateGuard:
         happened.
         """
         self._home.forget()
+        if self.is_saved():
+            return
         try:
             hosts, copies, local = self._look()
             if local.generation.number and running in (None, local.generation) and not self._is_older(hosts, copies, local):

@@ -1,6 +1,8 @@
 """Brings a stack up: its configuration, repairs after an interrupted run, then `pulumi up`."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 from pathlib import Path
 
 from topologies.docker.engine.docker_client import use_no_certificates
@@ -55,8 +57,9 @@ def bring_up(
     """
     if file is None and not stack.is_declared and not stack.home.exists():
         stack.require_declared()
-    with stack.locks.hold(UPDATE):
-        require_current_state(stack)
+    with stack.locks.hold(UPDATE), stack.home.deriving_key():
+        guard = StateGuard.of(stack)
+        guard.require_current()
         take_over_settings(stack, _report, None if may_switch_file else file)
         changes = with_spec_file(stack, changes, file)
         spec = stack.spec(changes)
@@ -65,8 +68,7 @@ def bring_up(
             use_no_certificates()
         absent = leave_out_silent_hosts(stack, spec)
         undo, former_owner = undo_advice(stack, changes), stack.settings().get(OWNER_KEY)
-        with stack.home.deriving_key():
-            _configure(stack, changes)
+        _configure(stack, changes)
         if changes.keys() & {OWNER_KEY, SPEC_KEY}:  # they decide where the stack is found
             require_current_state(stack)
         _confirm_adoption(stack, former_owner, has_yes(options))
@@ -81,10 +83,11 @@ def bring_up(
         again = Remedy.UP(stack)
         variables = ONE_STATE_WRITE if _is_found_by_labels(stack, spec, state) else None
         try:
-            with with_advice(undo), with_cause(lambda: [stack.access()]):
+            with _selecting(stack), with_advice(undo), with_cause(lambda: [stack.access()]):
                 code = run_update(stack.home, arguments, _report, again, variables)
         finally:
-            StateGuard.of(stack).save()
+            if not guard.is_saved():
+                StateGuard.of(stack).save()  # the update may have changed the hosts and the owner
         if code == ExitCode.INTERRUPTED:
             _report(f"interrupted; `{again.command()}` continues from here, and until then a node may be missing")
             return code
@@ -144,7 +147,8 @@ def _configure(stack: SpecStack, changes: Changes) -> None:
     file = stack.spec_file(stack.settings(changes))
     stack.config.create(file if stack.project.is_built_in or SPEC_KEY in changes else None)
     try:
-        stack.home.run("stack", "select")
+        if not stack.home.local_export():
+            stack.home.run("stack", "select")
     except NoStack:
         if stack.config.remove_salt():
             _report(f"the backend has no stack {stack}; it is created with the current passphrase")
@@ -152,6 +156,16 @@ def _configure(stack: SpecStack, changes: Changes) -> None:
     stack.override({path: value for path, value in changes.items() if stack.settings().get(path) != value})
     if overrides := stack.overrides():
         _report(describe_overrides(stack.name, overrides))
+
+
+@contextmanager
+def _selecting(stack: SpecStack) -> Iterator[None]:
+    """Select the stack for the user's own `pulumi` commands while the block runs. Our commands name it, and need not wait."""
+    stack.home.workspace.provide_cli()
+    with ThreadPoolExecutor(1) as pool:
+        selection = pool.submit(stack.home.run, "stack", "select")
+        yield
+        selection.result()
 
 
 def _is_found_by_labels(stack: SpecStack, spec: Spec, state: StackState) -> bool:

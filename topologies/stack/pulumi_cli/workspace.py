@@ -73,6 +73,10 @@ class Workspace:
             return {}
         return provide_pulumi(lambda line: print(line, file=sys.stderr, flush=True)).environment
 
+    def provide_cli(self) -> None:
+        """Find or install Pulumi now, before two threads need it at once."""
+        _ = self._cli_variables
+
     def _environment(self, variables: Mapping[str, str] | None) -> dict[str, str]:
         inherited = {**FEWER_COLLECTIONS, **os.environ, **self._cli_variables}
         inherited["USER"] = inherited.get("USER") or user_name()  # Pulumi needs it for a user id without a name

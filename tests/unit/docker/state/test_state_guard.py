@@ -31,7 +31,9 @@ def hosts_in_place_of_engines(monkeypatch):
 
 
 def guard(state, *hosts, decrypt=dict):
-    home = SimpleNamespace(name="shop", export=lambda: state, state=state, decrypt=decrypt, forget=lambda: None)
+    home = SimpleNamespace(
+        name="shop", export=lambda: state, local_export=lambda: state, state=state, decrypt=decrypt, forget=lambda: None
+    )
     return StateGuard(home, "shop", "owner", hosts)
 
 
@@ -103,3 +105,13 @@ def test_the_resources_of_a_users_program_are_neither_copied_nor_replaced():
     assert [urn for urn in merged if urn in ("a", "b", "convergence", "app")] == ["b", "convergence", "app"]
     assert (merged["app"]["dependencies"], merged["b"]["provider"]) == (["convergence"], "docker::1")
     assert merged["root"]["outputs"] == {"hour": 1}
+
+
+@pytest.mark.parametrize(
+    ("copies", "is_saved"), [([GROWN], True), ([GROWN, None], False), ([state_of("4-x")], False), ([], False)]
+)
+def test_a_state_counts_as_saved_only_if_the_check_has_seen_it_on_every_host(copies, is_saved):
+    checking = guard(GROWN, *map(Host, copies))
+    assert not checking.is_saved()
+    checking.require_current()
+    assert checking.is_saved() == is_saved
