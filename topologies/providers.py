@@ -35,6 +35,7 @@ class _Provider(ResourceProvider):
     def configure(self, _req: object) -> None:
         """Pulumi calls this once, in the process that runs the providers."""
         use_plain_errors(self)
+        gc.set_threshold(200_000)  # with the default, garbage collection takes a sixth of the import time
 
 
 class CredentialsProvider(_Provider):
@@ -58,7 +59,7 @@ class CredentialsProvider(_Provider):
             if reason:
                 record(InvalidInput(reason))
                 failures.append(CheckFailure(name, str(reason)))
-        threading.Thread(target=_load_early, daemon=True).start()
+        threading.Thread(target=_load_early, args=[not _olds], daemon=True).start()
         return CheckResult(_news, failures)
 
     def create(self, props: dict[str, Any]) -> CreateResult:
@@ -73,11 +74,11 @@ class CredentialsProvider(_Provider):
         return UpdateResult(outs=_credentials(_news, _olds))
 
 
-def _load_early() -> None:
-    """Preload the modules of later resources while Docker is busy. Importing the convergence takes most of a second."""
-    gc.set_threshold(50_000)  # with the default, garbage collection takes a sixth of the import time
+def _load_early(is_new: bool) -> None:
+    """Preload the modules of later resources while Docker is busy. An existing stack may need only those of its checks."""
     atexit.register(gc.freeze)  # skips the collection at exit, for which Pulumi would wait
-    for module in ("topologies.docker.volumes.copy_to_volume", "topologies.operations.converge.scaling"):
+    of_new_stack = ("topologies.docker.volumes.copy_to_volume", "topologies.operations.converge.scaling")
+    for module in of_new_stack if is_new else ("topologies.health.gather",):
         importlib.import_module(module)
 
 
@@ -102,6 +103,8 @@ def _home(name: str | None) -> "PulumiStack":
 
 def _outdated(olds: dict[str, Any], news: dict[str, Any]) -> str | Message | None:
     """Why the settings of this clone must not be deployed."""
+    if olds.get("settings") == news["settings"]:  # all other resources wait for this check, and its imports are slow
+        return None
     from topologies.stack.deployed_settings import Deployed, of_credentials, refusal  # noqa: PLC0415
     from topologies.stack.stack_config import StackConfig  # noqa: PLC0415
 
@@ -132,6 +135,8 @@ def _renamed(olds: dict[str, Any], news: dict[str, Any]) -> str | None:
 
 def _agent_elsewhere(olds: dict[str, Any], news: dict[str, Any]) -> str | Message | None:
     """Why this machine cannot have the backup agent."""
+    if olds.get("agent_engine") == news.get("agent_engine"):
+        return None
     from topologies.docker.engine.agent_engine import agent_elsewhere  # noqa: PLC0415
     from topologies.stack.absent_hosts import forgotten_hosts  # noqa: PLC0415
 
@@ -343,10 +348,16 @@ def _restored(props: dict[str, Any]) -> str:
 def _has_problems(props: dict[str, Any]) -> bool:
     """Whether something is wrong with the running stack, which an update has to repair even if nothing else changes."""
     from topologies.health.gather import needs_convergence  # noqa: PLC0415
-    from topologies.operations.converge.standby_links import has_outdated_link  # noqa: PLC0415
+    from topologies.spec.checks.standby import can_be_site  # noqa: PLC0415
 
     access = _access(props)
-    return needs_convergence(access) or has_outdated_link(access)
+    if needs_convergence(access):
+        return True
+    if not can_be_site(access.inventory.declared):
+        return False
+    from topologies.operations.converge.standby_links import has_outdated_link  # noqa: PLC0415
+
+    return has_outdated_link(access)
 
 
 def _is_unfinished(props: dict[str, Any]) -> bool:

@@ -9,7 +9,7 @@ from topologies.errors import InvalidInput
 from topologies.remedies import guide
 from topologies.security.ca_folder import load_certificates, missing_issuer, read_ca_folder
 from topologies.security.certificate_authority import Authority, is_valid, issue, load, new_authority, outdated
-from topologies.security.rotation_phases import Generations, next_generations
+from topologies.security.generations import Generations, next_generations
 
 FIRST = "1"
 """The generation of an authority that was made with the stack."""

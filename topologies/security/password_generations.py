@@ -12,9 +12,9 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from topologies.errors import InvalidInput
+from topologies.security.generations import Generations, next_generations
 from topologies.security.password_hashes import KEY_USER, masked_hash, server_hashes, with_other_key
 from topologies.security.password_hashes import password_hash as password_hash  # noqa: PLC0414 - for importers of this module
-from topologies.security.rotation_phases import Generations, next_generations
 
 PASSWORD_BYTES = 32
 

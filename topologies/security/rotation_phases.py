@@ -5,7 +5,6 @@ Secrets are numbered; each rotation makes the next generation. In the configurat
 """
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any, Literal
 
@@ -126,27 +125,3 @@ def parse(text: str | None, stack: str) -> Rotations:
                 Remedy.PULUMI(stack, "config", "rm", config_key(stack)),
             )
         ) from None
-
-
-@dataclass(frozen=True)
-class Generations:
-    """The generations of a secret that are valid, and the one that nodes and applications are given."""
-
-    valid: frozenset[int]
-    in_use: int
-
-
-def next_generations(known: Generations, wanted: Mapping[str, Any] | None) -> Generations:
-    """What one update may change; `wanted` is an `instruction`, None when nothing was ever rotated.
-
-    It takes one step at most, so nobody is locked out, whatever the configuration says: a secret is used only when an earlier
-    update has made it valid, and the old one is retired only when the new one is in use.
-    """
-    newest = max(known.valid) if wanted is None else int(wanted["generation"])
-    if wanted is None or newest < max(known.valid):
-        return known
-    if newest not in known.valid:
-        return Generations(known.valid | {newest}, known.in_use)
-    if known.in_use != newest:
-        return known if wanted["phase"] == "accept" else Generations(known.valid, newest)
-    return Generations(frozenset({newest}), newest) if wanted["phase"] == "done" else known

@@ -9,6 +9,7 @@ import docker
 import pytest
 
 from topologies.errors import CheckFailed, Unreachable
+from topologies.operations.converge import data_files
 from topologies.paths import PROJECT_FOLDER
 from topologies.provision.lifecycle import recovery
 from topologies.provision.lifecycle.recovery import StackObject, StackState, parse_state, unknown_objects
@@ -182,7 +183,7 @@ def test_nothing_is_removed_on_any_host_while_one_has_the_only_copy(
     monkeypatch.setattr(SpecStack, "spec", lambda *_: spec)
     monkeypatch.setattr(recovery, "_objects_of", lambda client, *_: (other, network) if client is here else (NODE, network))
     monkeypatch.setattr(recovery, "_remove", lambda _, found: removed.append(found.name))
-    monkeypatch.setattr(recovery, "loss_without_state", lambda id: "has keys in memory alone" if id == NODE.id else None)
+    monkeypatch.setattr(data_files, "loss_without_state", lambda id: "has keys in memory alone" if id == NODE.id else None)
     engines = cast(list[docker.DockerClient], [here, there])
     with nullcontext() if accepts_loss else pytest.raises(CheckFailed, match=": redis-a-node-1 has keys in memory alone"):
         recovery.remove_unknown(engines, stack("a"), StackState(), certain=is_certain, keeps_data=True)

@@ -6,8 +6,9 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from topologies.errors import InvalidInput
+from topologies.security.generations import Generations, next_generations
 from topologies.security.password_generations import credentials, is_current, password_hash
-from topologies.security.rotation_phases import Generations, Rotation, Rotations, next_generations, parse
+from topologies.security.rotation_phases import Rotation, Rotations, parse
 
 NOW = datetime(2026, 12, 18, tzinfo=UTC)
 

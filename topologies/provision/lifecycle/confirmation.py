@@ -4,8 +4,6 @@ import sys
 from collections.abc import Sequence
 
 from topologies.errors import ExitCode, ToolkitError, UsageError
-from topologies.health.observing.observation import observe_stack
-from topologies.health.observing.shards import live_shards
 from topologies.remedies import Remedy
 from topologies.stack.intended_stack import doubt_about
 from topologies.stack.spec_project import SpecStack
@@ -60,6 +58,9 @@ def describe(stack: Stack) -> str:
 
 
 def _keys(stack: Stack) -> str:
+    from topologies.health.observing.observation import observe_stack  # noqa: PLC0415 - slow, and `up` does not need it
+    from topologies.health.observing.shards import live_shards  # noqa: PLC0415
+
     try:
         access = stack.access()
     except ToolkitError:  # a state that cannot be read must not keep its data from being deleted

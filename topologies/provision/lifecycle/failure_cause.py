@@ -4,9 +4,7 @@ import logging
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 
-from topologies.checks.examination import examine_stack
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
-from topologies.health.diagnosing.diagnosis import diagnose
 from topologies.remedies import Advice
 from topologies.stack.inventory import Access
 
@@ -18,6 +16,9 @@ def with_cause(accesses: Callable[[], Iterable[Access]]) -> Iterator[None]:
     try:
         yield
     except (CheckFailed, Unreachable) as error:
+        from topologies.checks.examination import examine_stack  # noqa: PLC0415 - slow, and only a failure needs it
+        from topologies.health.diagnosing.diagnosis import diagnose  # noqa: PLC0415
+
         try:
             causes = [cause for access in accesses() for cause in diagnose(examine_stack(access)).causes[:1] if cause.stops_up]
         except ToolkitError as unknown:  # as after a first `up`, which has left no outputs

@@ -12,7 +12,6 @@ from docker.errors import APIError, NotFound
 
 from topologies.docker.containers.revival import revive
 from topologies.errors import CheckFailed
-from topologies.operations.converge.hand_back import hand_back
 from topologies.provision.lifecycle.deployed_objects import DeployedObject
 from topologies.provision.lifecycle.recovery import StackState, refresh
 from topologies.stack.inventory import Access
@@ -46,6 +45,8 @@ def finish_healing(state: StackState, engines: Engines, report: Report, stacks: 
         raise CheckFailed(f"not everything runs: {'; '.join(problems)}")
     for access in stacks() if state.publishes_primary else ():
         if published := access.inventory.published_primary:
+            from topologies.operations.converge.hand_back import hand_back  # noqa: PLC0415 - slow, and few stacks need it
+
             hand_back(access, published, report)
 
 

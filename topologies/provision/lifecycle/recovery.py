@@ -19,7 +19,6 @@ from topologies.docker.network.remove_network import remove_network
 from topologies.docker.volumes.copy_to_volume import VOLUME_WRITER
 from topologies.docker.volumes.volume_files import VOLUME_READER
 from topologies.errors import CheckFailed, ExitCode, InvalidInput, Unreachable
-from topologies.operations.converge.data_files import loss_without_state
 from topologies.plan.nodes import LABEL_PREFIX, TEMPORARY_REPLICA
 from topologies.provision.lifecycle.deployed_objects import DeployedObject, deployed_objects
 from topologies.provision.lifecycle.update_progress import run_update
@@ -288,6 +287,8 @@ def _require_files(stack: Stack, nodes: Mapping[StackObject, docker.DockerClient
 
 
 def _loss(client: docker.DockerClient, node: StackObject) -> str | None:
+    from topologies.operations.converge.data_files import loss_without_state  # noqa: PLC0415 - slow, and rarely needed
+
     if node.status == "paused":
         return "is paused (docker unpause)"
     try:

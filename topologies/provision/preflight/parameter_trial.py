@@ -21,7 +21,6 @@ from topologies.plan.certificates import NO_CERTIFICATES, NodeCertificates, cert
 from topologies.plan.config_files import CONFIG, DATA, SCRIPTS, shared_files, stack_files, start_command
 from topologies.plan.nodes import PARAMETERS_LABEL, Plan, PlannedNode
 from topologies.security.acl_rules import user_names
-from topologies.security.node_certificates import renewed
 from topologies.security.password_generations import credentials
 from topologies.util.waiting import Deadline
 
@@ -52,6 +51,8 @@ def refusal(client: docker.DockerClient, plan: Plan) -> str | None:
     """Why the planned image does not start as a data node or as a sentinel; None when both start."""
     passwords, certificates = credentials(user_names(plan.spec), {}, {})["passwords"], NO_CERTIFICATES
     if plan.spec.tls.is_on:
+        from topologies.security.node_certificates import renewed  # noqa: PLC0415 - slow, and not every stack has TLS
+
         issued = renewed({"stack": plan.stack, "names": certified_names(plan)}, {})
         certificates = NodeCertificates(issued["ca"], issued["nodes"])
     files = shared_files() | stack_files(plan, passwords, certificates)
