@@ -1,7 +1,6 @@
 """`status` of 3 shards with a replica each, next to `redis-cli --cluster check` through `docker exec`."""
 
 import os
-import statistics
 import subprocess
 import sys
 
@@ -12,7 +11,6 @@ from bench.usage import Usage, measured, resources, seconds
 from topologies.stack.inventory import Access
 from topologies.stack.pulumi_cli.state_key import KEY_BYTES, KEY_ITERATIONS
 
-QUICK_SECONDS, RATIO = 0.5, 3.0
 FLOOR = f"""
 import gc; gc.disable()
 from threading import Thread
@@ -26,7 +24,7 @@ gc.freeze()
 
 
 def compare(rounds: int) -> list[Comparison]:
-    """The target is met by either the ratio or the time."""
+    """The target is a ratio to the floor, because that to `redis-cli` depends on how fast the machine starts Python."""
     ours: list[Usage] = []
     peer: list[Usage] = []
     floor: list[Usage] = []
@@ -38,9 +36,9 @@ def compare(rounds: int) -> list[Comparison]:
                 stack.run(sys.executable, "-m", "topologies.commands", "status", "--stack", stack.name)
             with measured(floor):
                 stack.run(sys.executable, "-c", FLOOR)
-    target = max(RATIO, round(QUICK_SECONDS / statistics.median(seconds(peer)), 1))
     return [
-        Comparison("status, next to redis-cli --cluster check", "s", seconds(ours), seconds(peer), target),
+        Comparison("status, next to its floor", "s", seconds(ours), seconds(floor), target=1.4),
+        Comparison("status, next to redis-cli --cluster check", "s", seconds(ours), seconds(peer)),
         Comparison("floor: importing the libraries and deriving the state's key", "s", seconds(floor), seconds(peer)),
         *resources("status", ours, peer),
     ]
