@@ -24,6 +24,7 @@ from topologies.errors import Undetermined
 from topologies.servers.connect import WITHOUT_STRICT_CHECKS
 from topologies.servers.node_connections import endpoint, inside_endpoint
 from topologies.stack.inventory import Inventory
+from topologies.stack.ownership import THROWAWAY_OWNER
 from topologies.verify.test_access import needs_password
 
 CLIENT = "client=$(command -v redis-cli || command -v valkey-cli)"
@@ -144,7 +145,8 @@ def test_a_client_inside_the_network_without_a_password_is_refused(inventory: In
 def test_an_address_that_a_stock_client_cannot_use_here_is_reported(
     inventory: Inventory, record_property: Callable[[str, object], None]
 ) -> None:
-    if warning := address_warning(inventory):
+    is_deployed = inventory.owner != THROWAWAY_OWNER  # the advice is to update the stack
+    if is_deployed and (warning := address_warning(inventory)):
         record_property(HINT, str(warning))
 
 
