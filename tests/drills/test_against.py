@@ -14,7 +14,7 @@ import pytest
 from tests.drills.plain_servers import cluster_setup, docker, plain_site, proxy_to, sentinel_setup
 from tests.live.harness import ROOT, run
 from tests.waiting import wait_until
-from topologies import ExitCode, open_redis
+from topologies import ExitCode, ToolkitError, open_redis
 from topologies.drills.faults.containers import HELPER_IMAGE
 from topologies.drills.report import journal as journals
 
@@ -151,6 +151,32 @@ def test_commands_that_do_not_work_prove_nothing(site, tmp_path, inject, heal, c
     against(f"redis://{server.ip}/3", tmp_path / "report", inject, *options).failed(code)
     assert (tmp_path / "healed").read_text() == "ran\n"
     assert server.run("redis-cli info keyspace") == "# Keyspace"
+
+
+def test_a_dry_run_and_a_refusal_write_nothing_and_run_no_command(site, tmp_path):
+    primary, replica = site.machine(), site.machine()
+    primary.start_server(6379)
+    replica.start_server(6379, f"replicaof {primary.ip} 6379")
+    commands = (f"touch {tmp_path}/ran", "--heal", f"touch {tmp_path}/ran")
+    assert json.loads(against(f"redis://{primary.ip}", tmp_path, *commands, "--dry-run").ok().output)["plan"]
+    against(f"redis://{replica.ip}", tmp_path, *commands).failed(ExitCode.MISSED)
+    against(f"redis://{primary.ip}:6380", tmp_path, *commands).failed(ExitCode.UNREACHABLE)
+    against(f"redis://{primary.ip}/main", tmp_path, *commands).failed(ExitCode.USAGE)
+    against(f"redis://:secret@{primary.ip}", tmp_path, *commands).failed(ExitCode.USAGE)
+    assert list(tmp_path.iterdir()) == []
+    assert "xadd" not in primary.run("redis-cli info commandstats")
+
+
+def test_a_script_that_runs_too_long_stops_writing(site, tmp_path, monkeypatch):
+    server = site.machine()
+    server.start_server(6379)
+    monkeypatch.setattr("topologies.drills.external.target.MOST_WRITES", 400)
+    redis = open_redis(server.ip)
+    with pytest.raises(ToolkitError), redis.under_load(report=tmp_path, rate=100, clients=2, timeout_seconds=3) as drill:
+        server.wait_for("redis-cli info commandstats", "cmdstat_xadd:calls=401,")  # one is the trial
+    assert drill.report.result == "broken"
+    assert "cmdstat_xadd:calls=401," in server.run("redis-cli info commandstats")
+    assert server.run("redis-cli dbsize") == "0"
 
 
 @contextmanager

@@ -1,5 +1,6 @@
 """A user's own scenario: the Python block on sandboxes and deployed stacks, and drill files."""
 
+import shlex
 import signal
 import sys
 from typing import get_args
@@ -19,6 +20,17 @@ from topologies.testing import sandbox
 
 LIGHT = {"rate": 100, "clients": 4, "progress": print}
 HEALTHY_SECONDS = 60
+OWN_LOAD = """
+import os, time, redis
+client = redis.Redis.from_url(os.environ["REDIS_URL"])
+for _ in range(120):
+    try:
+        client.get("cart")
+    except redis.RedisError:
+        pass
+    time.sleep(0.05)
+print("done")
+"""
 
 cluster = module_stack(running_stack, "drill-scripts", {"topology": "cluster", "cluster": {"node_timeout_seconds": 2}})
 
@@ -107,6 +119,19 @@ def test_a_file_with_one_line_runs(cluster, tmp_path, fault):
     journal = journal_of(result, tmp_path / "report")
     assert (journal.drill.name, journal.problems) == ("mine", ()), result.told()
     assert journal.result == "met" or journal.is_void, journal.summary
+
+
+def test_python_repeats_a_file_with_a_workload_and_the_users_own_load(cluster, tmp_path):
+    cluster.wait_healthy(cluster.access(), HEALTHY_SECONDS)
+    file = tmp_path / "mine.yaml"
+    file.write_text("fault: {do: switchover}\nmax_loss_seconds: 0\n")
+    command = shlex.join([sys.executable, "-c", OWN_LOAD])
+    report = opened(cluster).drill(
+        file, report=tmp_path / "report", repeat=2, workloads=["leaderboard"], with_command=command, **LIGHT
+    )
+    assert report.result == "met", report.summary
+    assert report.figures["lost"] == (0, 0)
+    assert (tmp_path / "report" / "command.log").read_text() == "done\n" * 2
 
 
 def test_a_target_that_the_stack_lacks_is_refused(cluster, tmp_path):

@@ -3,7 +3,7 @@
 import secrets
 from abc import ABC, abstractmethod
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import asdict
 
 from topologies.drills.judge.evaluate import Criteria, Repetition
@@ -82,6 +82,8 @@ def run_script(request: ScriptRequest, scenario: Scenario) -> Iterator[ScriptedD
         except BaseException as error:
             recording.note_failure(1, error)
             scenario.remarks.notes += scenario.target.remove_leftovers()
+            with suppress(OSError):  # a closed pipe may be the very error
+                request.report_progress(f"the drill ended early; its report is in {request.directory}")
             raise
         finally:
             journal = _journal(request, scenario, recording, faults=steps.injected if steps else [])
