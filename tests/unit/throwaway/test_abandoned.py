@@ -22,7 +22,7 @@ IN_ANOTHER_CONTAINER = f"/{this_run().boot}/1/7/100"
         (IN_ANOTHER_CONTAINER, "created", 11, True),
         (IN_ANOTHER_CONTAINER, None, 1, False),
         (IN_ANOTHER_CONTAINER, None, 11, True),
-        (str(this_run()), None, 600, False),
+        pytest.param(str(this_run()), None, 600, False, id="this run"),  # each worker of xdist is another run
     ],
 )
 def test_a_sandbox_is_abandoned_when_its_lease_has_ended_or_never_came(run, lease, minutes, expected):
