@@ -308,6 +308,7 @@ def test_status_reports_the_slow_link_of_a_killed_drill_with_a_light_load(stack:
         os.killpg(process.pid, signal.SIGKILL)
         process.wait(30)
     assert cut_off_still(stack)
+    stack.script("verify").failed(ExitCode.MISSED).says("drill heal")
     follow_status_out_of_the_drill(stack)
 
 

@@ -13,7 +13,7 @@ import sys
 import sysconfig
 import tarfile
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -33,6 +33,7 @@ IMAGES = ("redis-topologies/node:redis-8.0", "redis-topologies/client:1", "redis
 WORK = "/builds/shop"
 NAMELESS_USER = "1001:1001"
 STEP_SECONDS = 400
+STEP_PROCESS = "/tmp/step.pid"  # noqa: S108 - in the job's container
 DIND_VARIABLES = {"DOCKER_HOST": "tcp://docker:2376", "DOCKER_TLS_VERIFY": "1", "DOCKER_CERT_PATH": "/certs/client"}
 
 
@@ -55,6 +56,17 @@ class Job:
         done = self.attempt(script, text)
         assert done.returncode == 0, script
         return done.stdout
+
+    def start(self, script: str) -> subprocess.Popen[bytes]:
+        return subprocess.Popen(self.command(f"echo $$ > {STEP_PROCESS}\n{script}"), stdin=subprocess.DEVNULL)
+
+    def cancel(self, step: subprocess.Popen[bytes]) -> None:
+        """Signal the shell of a started step as GitHub does. The end of the job then kills what still runs."""
+        for name, grace_seconds in (("INT", 7.5), ("TERM", 2.5)):
+            if step.poll() is None:
+                self.attempt(f"kill -{name} $(cat {STEP_PROCESS})")
+            with suppress(subprocess.TimeoutExpired):
+                step.wait(grace_seconds)
 
     def write(self, name: str, text: str) -> None:
         subprocess.run(self.command(f"mkdir -p $(dirname {name}); cat > {name}"), input=text, text=True, check=True)
@@ -135,7 +147,12 @@ class Runner:
 
 WITHOUT_TIME_LIMITS = """
 engine: {image: "redis-topologies/node:redis-8.0"}
-objectives: {unavailable: {crash: any}, lost: {crash: any}, others_unavailable: any, two_primaries: any, redundancy: any}
+objectives:
+  unavailable: {crash: any, restart: any}
+  lost: {crash: any}
+  others_unavailable: any
+  two_primaries: any
+  redundancy: any
 """
 """Added to the example's spec: the engine reaches no registry, and other tests run at the same time."""
 

@@ -1,8 +1,7 @@
-"""The steps of examples/ci as they are written, in jobs that are containers, and after a job that was killed."""
+"""The steps of examples/ci as they are written, in jobs that are containers, and after a job that was killed or cancelled."""
 
 import re
 import shlex
-import subprocess
 from xml.etree import ElementTree
 
 import pytest
@@ -52,25 +51,27 @@ def github(runner):
 
 
 @pytest.mark.parametrize(
-    "service",
+    ("service", "ending"),
     [
-        pytest.param(gitlab, marks=[pytest.mark.release, pytest.mark.separate(seconds=90)]),
-        pytest.param(jenkins, marks=[pytest.mark.release, pytest.mark.separate(seconds=90)]),
-        github,
+        pytest.param(gitlab, "killed", marks=[pytest.mark.release, pytest.mark.separate(seconds=90)]),
+        pytest.param(jenkins, "killed", marks=[pytest.mark.release, pytest.mark.separate(seconds=90)]),
+        (github, "cancelled"),
     ],
 )
-def test_an_example_verifies_its_spec_after_a_killed_job(runner, service):
+def test_an_example_verifies_its_spec_after_an_unfinished_job(runner, service, ending):
     settings, steps = service(runner)
     *setup, last = map(runner.installable, steps)
-    with runner.job(**settings) as killed:
+    with runner.job(**settings) as unfinished:
         for step in setup:
-            killed.run(step)
-        step = subprocess.Popen(killed.command(last), stdin=subprocess.DEVNULL)
+            unfinished.run(step)
+        step = unfinished.start(last)
         wait_until("the nodes", lambda: "" if runner.running("sentinel-3") or step.poll() is not None else "none", 200)
         assert step.poll() is None
+        if ending == "cancelled":
+            unfinished.cancel(step)
     step.wait()
-    wait_until("the end of the killed job's containers", lambda: " ".join(runner.running()), 90)
-    assert runner.left()
+    wait_until("the end of that job's containers", lambda: " ".join(runner.running()), 90)
+    assert runner.left() or ending == "cancelled", "the next job has nothing to remove"
 
     with runner.job(**settings) as job:
         for step in (*setup, last):
@@ -96,7 +97,8 @@ git commit -q --allow-empty -m First; git update-ref refs/remotes/origin/main HE
 """
 
 
-def test_the_job_of_a_pulumi_program_passes_after_a_killed_one(runner):
+@pytest.mark.parametrize("ending", ["killed", "cancelled"])
+def test_the_job_of_a_pulumi_program_passes_after_an_unfinished_one(runner, ending):
     template = yaml.safe_load((EXAMPLES / "gitlab-pulumi.yml").read_text())["redis-topology"]
     variables = {name: value.replace("$CI_PROJECT_DIR", WORK) for name, value in template["variables"].items()}
     variables |= {"CI_MERGE_REQUEST_TARGET_BRANCH_NAME": "main", "DRILLS": "crash-restart", "HOME": WORK}
@@ -110,18 +112,20 @@ def test_the_job_of_a_pulumi_program_passes_after_a_killed_one(runner):
         job.run(f"git config --global safe.directory '*'; {REPOSITORY}")
         job.run(f"mkdir -p .cache/pulumi; ln -s {runner.cache} .cache/; ln -s {runner.installation}/plugins .cache/pulumi/")
 
-    with runner.job("dind", variables) as killed:
-        check_out(killed)
-        step = subprocess.Popen(killed.command(script), stdin=subprocess.DEVNULL)
+    with runner.job("dind", variables) as unfinished:
+        check_out(unfinished)
+        step = unfinished.start(script)
         wait_until("the program", lambda: "" if runner.running("web-") or step.poll() is not None else "none", 300)
         assert step.poll() is None
-        (own_container,) = runner.running("web-")
+        own_containers = set(runner.running("web-"))
+        if ending == "cancelled":
+            unfinished.cancel(step)
     step.wait()
 
     with runner.job("dind", variables) as job:
         check_out(job)
         job.run(script)
         wait_until("the end of the tunnel", lambda: " ".join(runner.running("-tunnel-")), 30)
-        assert runner.left() == [own_container], "only a container of the user's program is not ours to remove"
+        assert set(runner.left()) <= own_containers, "only a container of the user's program is not ours to remove"
         assert "what this change does" in job.run("cat reports/comment.md")
         assert job.run("ls reports/*/junit.xml").split() == ["reports/crash-restart/junit.xml", "reports/verify-cache/junit.xml"]

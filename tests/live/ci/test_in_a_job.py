@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from tests.live.ci_jobs import EXAMPLES, IMAGES, WORK, ci_runner
+from tests.live.ci_jobs import EXAMPLES, IMAGES, WITHOUT_TIME_LIMITS, WORK, ci_runner
 from tests.waiting import wait_until
 
 pytestmark = pytest.mark.live
@@ -55,13 +55,23 @@ def test_the_testinfra_example_runs_on_a_sandbox(runner):
 
 
 @in_both
-def test_a_stack_is_deployed_verified_drilled_backed_up_and_rehearsed(runner, way):
+@pytest.mark.parametrize(
+    ("topology", "drill"),
+    [
+        ("sentinel", "crash-primary"),
+        pytest.param("standalone", "crash-restart", marks=pytest.mark.full),
+        pytest.param("replication", "crash-primary", marks=pytest.mark.full),
+        pytest.param("cluster", "crash-primary", marks=pytest.mark.full),
+    ],
+)
+def test_a_stack_is_deployed_verified_drilled_backed_up_and_rehearsed(runner, way, topology, drill):
+    ping = PING.replace("redis.Redis.", "redis.RedisCluster.") if topology == "cluster" else PING
     script = f"""
         redis-topologies up shop.yaml
-        REDIS_URL=$(redis-topologies connection --url) {PING}
+        REDIS_URL=$(redis-topologies connection --url) {ping}
         redis-topologies verify
         python -m pytest test_nodes.py --redis-stack shop
-        redis-topologies drill run crash-primary --no-up
+        redis-topologies drill run {drill} --no-up
         redis-topologies backup create
         redis-topologies backup rehearse
     """
@@ -69,6 +79,8 @@ def test_a_stack_is_deployed_verified_drilled_backed_up_and_rehearsed(runner, wa
         with_plugins(job, runner)
         job.write("test_nodes.py", (EXAMPLES / "test_nodes.py").read_text())
         job.write("steps.sh", script)
+        if topology != "sentinel":  # which the job's own spec has
+            job.write("shop.yaml", f"topology: {topology}\nmemory: {{maxmemory: 64mb}}{WITHOUT_TIME_LIMITS}")
         job.run("redis-topologies run empty -- bash -ex steps.sh")
         assert runner.running() == []
         for volume in runner.left():  # backups outlive every stack

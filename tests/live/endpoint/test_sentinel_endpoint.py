@@ -1,12 +1,13 @@
 """One URL in front of a Sentinel stack. The tests share the stack, and leave it healthy."""
 
+import sys
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import redis
 
 from tests.live.endpoint.plain_clients import SECONDS, Writers, client_of, node_of, primary_of
-from tests.live.harness import deployed_stack, module_stack
+from tests.live.harness import deployed_stack, module_stack, run
 from tests.waiting import wait_until
 from topologies.errors import ExitCode
 from topologies.operations.switchover import switchover
@@ -84,6 +85,9 @@ def test_a_hung_primary_loses_its_connections_and_gets_none_when_it_returns(stac
     assert primary_of(access) != name
     assert not writers.errors
     assert not writers.lost()
+    assert client.get("never") is None
+    # The old primary may have run that request when it woke up. It then keeps its files, which `verify` would report.
+    run([sys.executable, "-m", "topologies.commands", "kept", "discard", "--accept-loss", "--stack", stack.name], stack.env).ok()
 
 
 def test_connections_outlive_a_silent_primary_and_the_loss_of_all_sentinels(stack, access):
