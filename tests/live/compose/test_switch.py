@@ -99,6 +99,22 @@ def test_a_switch_is_refused_interrupted_and_finished(user):
         shop.type("redis-topologies compose --stack shop --undo", "docker compose config --quiet")
 
 
+@pytest.mark.full
+@pytest.mark.separate(seconds=90)
+def test_a_client_that_keeps_running_reaches_the_stack_without_a_restart(user):
+    with running_shop(user, "", 6379) as shop:
+        shop.type(
+            "redis-topologies init shop --from compose.yaml --topology standalone",
+            "redis-topologies up shop.yaml",
+            "redis-topologies migrate run --stack shop --from compose:redis",
+        )
+        started = shop.started_at("web")
+        shop.type(f"{SWITCH} --keep-running web")
+        assert shop.started_at("web") == started
+        shop.await_work()
+        shop.await_scheduler()
+
+
 def write_forwarder_of_0_7(shop):
     network = f"redis-{shop.stack}"
     node = address_in_stack(shop, engine().containers.get(f"{network}-node-1"))
