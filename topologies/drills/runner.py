@@ -119,7 +119,7 @@ class DrillRunner:
     def _prepare_stack(self) -> None:
         wait_until_steady(self._access, self._request.patience_seconds, self._report_progress)
         observation = steady_state.require_steady(self._access)
-        roles = steady_state.current_roles(observation, steady_state.with_live_shards(self._access, observation).inventory)
+        roles = steady_state.current_roles(observation, self._access.inventory)
         choose_targets(self._drill.fault.target, roles, random.Random())  # noqa: S311 - only to refuse a target that is missing
         if ends_all_copies(self._drill, self._access.inventory):
             steady_state.protect_data(self._access, observation)

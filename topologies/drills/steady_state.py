@@ -105,24 +105,27 @@ def protect_data(access: Access, observation: Observation) -> None:
         )
 
 
-def with_live_shards(access: Access, observation: Observation) -> Access:
-    """The same access, with every data node in the shard in which it is now. Replicas of a cluster may have moved."""
-    inventory = access.inventory
+def _as_arranged(inventory: Inventory, observation: Observation) -> Inventory:
+    """The inventory with every data node in the shard in which it is now. Replicas of a cluster may have moved."""
     shard_of = {name: shard.number for shard in live_shards(observation, inventory).values() for name in shard.nodes}
     nodes = tuple(node.model_copy(update={"shard": shard_of.get(node.name, node.shard)}) for node in inventory.nodes)
-    return access.model_copy(update={"inventory": inventory.model_copy(update={"nodes": nodes})})
+    return inventory.model_copy(update={"nodes": nodes})
+
+
+def with_live_shards(access: Access, observation: Observation) -> Access:
+    """The same access, with every data node in the shard in which it is now."""
+    return access.model_copy(update={"inventory": _as_arranged(access.inventory, observation)})
 
 
 def current_roles(observation: Observation, inventory: Inventory) -> Roles:
-    """Return the current primary of each shard."""
-    return Roles(inventory, {node.shard: node.name for node in inventory.data_nodes if observation.of(node.name).is_primary})
+    """Return the current nodes and the current primary of each shard."""
+    arranged = _as_arranged(inventory, observation)
+    return Roles(arranged, {node.shard: node.name for node in arranged.data_nodes if observation.of(node.name).is_primary})
 
 
 def current_slots(observation: Observation, inventory: Inventory) -> dict[int, SlotRanges]:
     """Which slots each shard serves; empty if the stack is no cluster."""
-    views = {
-        node.shard: observation.of(node.name).cluster for node in inventory.data_nodes if observation.of(node.name).is_primary
-    }
+    views = {shard: observation.of(name).cluster for shard, name in current_roles(observation, inventory).primaries.items()}
     return {shard: view.slots for shard, view in views.items() if view is not None and view.slots}
 
 
@@ -155,8 +158,8 @@ def node_states(access: Access, moment: str, at: int, slots: Mapping[int, SlotRa
 
     `slots` of a shard count only while it has no primary: a restored cluster may have spread them anew.
     """
-    inventory = access.inventory
     observation = observe_stack(access)
+    inventory = _as_arranged(access.inventory, observation)
     served = {**slots, **current_slots(observation, inventory)}
 
     def state(node: NodeEntry) -> State:

@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 from redis.crc import key_slot
 
-from tests.unit.observations import formed, inventory_of, observed, replicated, server
+from tests.unit.observations import formed, grouped, inventory_of, observed, replicated, server
 from topologies.drills import steady_state
 from topologies.drills.definition import catalogue
 from topologies.drills.faults.plan import FaultPlan
@@ -81,3 +81,18 @@ def test_a_primary_is_asked_with_a_key_that_it_serves_now(monkeypatch: pytest.Mo
     steady_state.node_states(access, "final", 0, {1: ((16000, 16383),), 2: ((0, 100),), 3: ((101, 15999),)}, "run")
     for shard, ranges in steady_state.current_slots(seen, inventory).items():
         assert any(low <= asked[f"node-{shard}-1"] <= high for low, high in ranges)
+
+
+def test_a_node_counts_to_the_shard_that_it_is_in_now(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The cluster has moved replicas, and promoted one. No node that was made for shard 3 is a primary."""
+    inventory = inventory_of("cluster", shards=3)
+    replicas = {"node-3-1": "node-1-1", "node-2-2": "node-2-1", "node-3-2": "node-1-2"}
+    primaries = {name: name for name in replicas.values()}
+    seen = observed(inventory, grouped(inventory, primaries | replicas))
+    monkeypatch.setattr(steady_state, "observe_stack", lambda _access: seen)
+    monkeypatch.setattr(steady_state, "accepts_writes", lambda _access, node, _key: node.name in primaries)
+    access = Access(inventory=inventory, credentials=Credentials.of({}))
+    states = steady_state.node_states(access, "final", 0, {}, "run")
+    assert sorted(state.shard for state in states if state.writable) == [1, 2, 3]
+    assert set(steady_state.current_roles(seen, inventory).primaries.values()) == set(primaries)
+    assert sorted(steady_state.current_slots(seen, inventory)) == [1, 2, 3]

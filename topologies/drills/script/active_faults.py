@@ -245,12 +245,11 @@ class ActiveFaults:
     def _shard_of(self, key: Key) -> int:
         """Refresh roles and slots, and return the shard that holds `key`; without a key, the first one that has slots."""
         observation = observe_stack(self._access)
-        inventory = steady_state.with_live_shards(self._access, observation).inventory
-        found = steady_state.current_roles(observation, inventory).primaries
-        self._roles = Roles(inventory, {**self._roles.primaries, **found})
+        found = steady_state.current_roles(observation, self._access.inventory)
+        self._roles = Roles(found.inventory, {**self._roles.primaries, **found.primaries})
         self._slots = {
-            **{shard: slots for shard, slots in self._slots.items() if shard not in found},
-            **steady_state.current_slots(observation, inventory),
+            **{shard: slots for shard, slots in self._slots.items() if shard not in found.primaries},
+            **steady_state.current_slots(observation, self._access.inventory),
         }
         if key is None or not self._slots:
             return min(self._slots, default=1)
