@@ -80,7 +80,7 @@ def test_a_stack_is_deployed_verified_drilled_backed_up_and_rehearsed(runner, wa
         job.write("test_nodes.py", (EXAMPLES / "test_nodes.py").read_text())
         job.write("steps.sh", script)
         if topology != "sentinel":  # which the job's own spec has
-            job.write("shop.yaml", f"topology: {topology}\nmemory: {{maxmemory: 64mb}}{WITHOUT_TIME_LIMITS}")
+            job.run(f"rm shop.yaml; redis-topologies init shop --topology {topology}; cat >> shop.yaml", WITHOUT_TIME_LIMITS)
         job.run("redis-topologies run empty -- bash -ex steps.sh")
         assert runner.running() == []
         for volume in runner.left():  # backups outlive every stack
