@@ -32,6 +32,11 @@ set_default_user() (
     [ "$(me ACL SETUSER default $(default_rules))" = OK ]
 )
 
+is_default_off() { me ACL LIST | grep -q '^user default off'; }
+
+# This also drops every connection that has not logged in yet, such as that of a restore, so it must not run needlessly.
+lock_default_out() { printf '%s\n' MULTI 'ACL SETUSER default off' 'CLIENT KILL USER default' EXEC | me >/dev/null; }
+
 # Runs beside the server. On a node that is closed for a restore, the end of the restore turns the login on.
 # The server is asked again after the change, because it may have been closed in between.
 allow_password_login() {
@@ -42,7 +47,11 @@ allow_password_login() {
         case $(restore_state),$is_set in
             open,yes) return 0 ;;
             open,) has_password_login || return 0; set_default_user && is_set=yes && continue ;;
-            closed,*) [ "$(me ACL SETUSER default off)" = OK ] && me CLIENT KILL USER default >/dev/null && return ;;
+            closed,*)
+                if is_default_off; then return 0; fi
+                lock_default_out
+                is_set=''
+                ;;
         esac
         sleep 0.1
     done

@@ -73,10 +73,12 @@ LOGIN = """
 alive() { [ -s titles ]; }
 sleep() { :; }
 me() {
-    case $1,$2 in
+    case ${1:-},${2:-} in
         INFO,*) echo loading:0 ;;
         CONFIG,*) head -n 1 titles; sed -i 1d titles ;;
+        ACL,LIST) if [ "$(tail -n 1 sent)" = reset ]; then echo 'user default on'; else echo 'user default off'; fi ;;
         ACL,*) echo "$4" >> sent; echo OK ;;
+        ,) grep -oE 'off|KILL' >> sent ;;
     esac
 }
 allow_password_login
@@ -90,10 +92,11 @@ CLOSED = f"{OPEN} closed-for-restore:{BACKUP}"
     [
         ([OPEN, OPEN], ["reset"]),
         (["", ""], []),
-        (["", CLOSED], ["off"]),
-        ([OPEN, "", CLOSED], ["reset", "off"]),
+        (["", CLOSED], []),
+        ([OPEN, "", CLOSED, CLOSED], ["reset", "off", "KILL"]),
+        ([OPEN, CLOSED, OPEN, OPEN], ["reset", "off", "KILL", "reset"]),
     ],
-    ids=["open", "silent", "closed and slow to say so", "closed in between"],
+    ids=["open", "silent", "closed and slow to say so", "closed in between", "closed and opened in between"],
 )
 def test_the_login_by_password_opens_only_on_a_server_that_says_it_is_open(run, titles, sent, tmp_path: Path) -> None:
     (tmp_path / "titles").write_text("".join(f"{title}\n" for title in titles))
