@@ -80,7 +80,7 @@ def test_a_stack_stays_on_its_engine_and_is_replaced_only_for_a_real_change(stra
 
         stranger.run(COMMAND, "up", spec.name, "--set", "limits.files=15000", "--set", "change.accept_loss=true")
         limits = [container.exec_run(["sh", "-c", "ulimit -n"]).output for container in engine().containers.list()]
-        assert limits == [b"15000\n"] * 3
+        assert sorted(limits) == [b"15000\n", b"15000\n", b"20000\n"], "the endpoint has two files for each client"
     finally:
         elsewhere.run(COMMAND, "down", spec.name, "--data", "delete")
     assert containers() == {}
