@@ -17,6 +17,7 @@ PAGES = sorted(page for pattern in PATTERNS for page in PROJECT_FOLDER.glob(patt
 LINK = re.compile(r"\[[^\]]*\]\((?!https?:|mailto:)([^)\s]+)\)")
 HEADING = re.compile(r"^#+ +(.+?)\s*$", re.MULTILINE)
 BLOCK = re.compile(r"^```(\w+)\n(.*?)^```", re.MULTILINE | re.DOTALL)
+INDENTED_BLOCK = re.compile(r"\n\n((?:    .*\n)+)")
 
 
 def anchors(page: Path) -> set[str]:
@@ -60,4 +61,5 @@ def test_code_blocks_are_valid(page: Path) -> None:
 def test_shell_blocks_have_no_comments(page: Path) -> None:
     """An interactive zsh, the shell of macOS, takes a pasted comment for arguments."""
     blocks = [text for language, text in BLOCK.findall(page.read_text()) if language in ("sh", "bash")]
+    blocks += INDENTED_BLOCK.findall(BLOCK.sub("", page.read_text()))
     assert re.findall(r"(?:^|\s)#.*", "".join(blocks)) == []
