@@ -90,7 +90,7 @@ def _docker() -> Iterator[MachineCheck]:
     yield MachineCheck("docker", Result.OK, f"version {info['ServerVersion']} answers at {address_of()}")
     yield from (MachineCheck("docker setup", Result.FAILED, text) for text in _setup_problems(info))
     if not has_docker_command():
-        yield MachineCheck("docker command", Result.NOTE, "is not on PATH; only `cli`, `compose` and `init --from` need it")
+        yield MachineCheck("docker command", Result.NOTE, "is not on PATH; only `cli` and the commands for Compose need it")
     yield from _way_to_nodes(CLIENT_IMAGE in own)
     yield from judge_options(info)
     yield from judge_exposure(info)
