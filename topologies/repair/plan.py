@@ -42,6 +42,8 @@ Stage = Literal[
     "restart", "takeover", "yield", "meet", "assign", "convince", "roles", "home", "finish", "forget", "functions", "converge",
 ]  # fmt: skip
 ORDER: tuple[Stage, ...] = get_args(Stage)
+WITH_ALL_SLOTS = ORDER[ORDER.index("roles") :]
+"""These stages write keys, or wait until every slot is served."""
 
 RepairableProblem = ClusterProblem | LibraryDifference
 
@@ -80,7 +82,8 @@ def plan_repair(
     """The steps for problems; `ids` gives the cluster id of each node that answers, and `idle` nodes should be replicas.
 
     Nothing is done while two clusters are connected, and only takeovers while slots have no primary: what looks wrong then may be
-    right again afterwards. A server that hangs is restarted in any case.
+    right again afterwards. While lost slots wait for consent, so do the stages that need all slots. A server that hangs is
+    restarted in any case.
     """
     stack = inventory.stack
     hung = [problem for problem in problems if isinstance(problem, UnreachableNode) and problem.hangs]
@@ -100,7 +103,10 @@ def plan_repair(
             steps += _steps(problem, inventory, ids)
     if unfinished := [problem for problem in considered if isinstance(problem, UnfinishedSlotMove | InterruptedReshard)]:
         steps.append(_finish(unfinished))
-    needs_writes = any(ORDER.index(step.stage) > ORDER.index("roles") for step in steps)
+    has_lost_slots = any(isinstance(problem, UnassignedSlots) and problem.lost_with for problem in considered)
+    if has_lost_slots and not accept_loss:
+        steps = [step for step in steps if step.stage not in WITH_ALL_SLOTS]
+    needs_writes = any(step.stage in WITH_ALL_SLOTS for step in steps)
     if idle and needs_writes and inventory.declared.replication.min_replicas_to_write:
         steps.append(Step("roles", f"primaries need replicas to accept writes, so that role goes to {', '.join(idle)}"))
     return RepairPlan(tuple(sorted(steps, key=lambda step: ORDER.index(step.stage))), tuple(map(str, held_back)))

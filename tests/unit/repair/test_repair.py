@@ -186,7 +186,8 @@ def test_slots_of_a_silent_node_are_never_given_away() -> None:
     assert "redis-topologies up --stack shop" in plan(picture(states)).held_back[0]
 
 
-def test_slots_whose_last_copy_is_gone_are_given_away_only_with_consent() -> None:
+def with_lost_slots() -> dict[str, NodeState]:
+    """A cluster in which the third range of slots belongs to a node that is gone."""
     states = formed(INVENTORY)
     gone = view_of(states[ONE]).knows(identifier(THREE))
     assert gone is not None
@@ -195,7 +196,25 @@ def test_slots_whose_last_copy_is_gone_are_given_away_only_with_consent() -> Non
         cleared = state if name in (THREE, "node-3-2") else with_line(state, identifier(THREE), slots=())
         states[name] = also_knowing(cleared, ghost)
     claiming(states, THREE)
-    seen = picture(states, {ONE: {0: 1}, TWO: {6000: 1}})
+    return states
+
+
+def test_stages_that_need_all_slots_wait_for_the_consent_to_lose_some() -> None:
+    """Each would run into its timeout, and the repair would end without naming that consent."""
+    inventory = inventory_of("cluster", shards=3, replicas=1, replication={"min_replicas_to_write": 1})
+    states = with_lost_slots() | {"node-1-2": blank_member(INVENTORY, "node-1-2")}
+    marked(states, TWO, OpenSlot(6000, "migrating", STRANGER))
+    seen = picture(states, {TWO: {5: 2, THIRD[0]: 1}})
+
+    without_consent = plan_repair(seen.problems, inventory, seen.ids, idle=seen.idle)
+    assert set(stages(without_consent)) == {"meet", "assign"}
+    assert "--accept-loss" in without_consent.held_back[0]
+    with_consent = plan_repair(seen.problems, inventory, seen.ids, accept_loss=True, idle=seen.idle)
+    assert set(stages(with_consent)) == {"meet", "assign", "roles", "home", "finish"}
+
+
+def test_slots_whose_last_copy_is_gone_are_given_away_only_with_consent() -> None:
+    seen = picture(with_lost_slots(), {ONE: {0: 1}, TWO: {6000: 1}})
     assert "unowned" in found(seen)
     assert "assign" not in stages(plan(seen))
     assert any("--accept-loss" in reason for reason in plan(seen).held_back)
