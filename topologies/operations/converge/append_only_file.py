@@ -11,7 +11,7 @@ import time
 from topologies.docker.containers.node_containers import DATA, Containers
 from topologies.errors import CheckFailed
 from topologies.health.observing.parameters import live_values
-from topologies.operations.converge.data_files import await_idle, await_rewritten, save_snapshot
+from topologies.operations.saving import await_idle, await_rewritten, save_snapshot
 from topologies.servers.node_connections import Fleet, Link
 from topologies.stack.inventory import Inventory
 from topologies.util.progress import Report

@@ -1,22 +1,17 @@
-"""What servers have in their files: waits until they are written, and lets servers write a snapshot."""
+"""Finds and saves the changes that servers have only in memory."""
 
 import shlex
 import threading
-from collections.abc import Callable, Collection, Mapping
-from dataclasses import dataclass
+from collections.abc import Collection, Mapping
 from typing import Any
 
 from topologies.docker.containers.node_containers import Containers, run_script
-from topologies.errors import ToolkitError, Undetermined
-from topologies.health.observing.data_work import STALL_SECONDS
+from topologies.errors import ToolkitError
 from topologies.health.observing.observation import Observation, observe_fleet
+from topologies.operations.saving import save_snapshot
 from topologies.servers.node_connections import Fleet, Link
-from topologies.servers.replies import info_fields, text
 from topologies.stack.inventory import Inventory, NodeEntry
-from topologies.util.waiting import Deadline
 
-"""Longest time for writing all data of a node once."""
-POLL_SECONDS = 0.1
 _KEYS_IN_MEMORY_ALONE = """(
 [ "$(sed -n 's/^appendonly //p' /data/server.conf 2>/dev/null | tail -n 1)" != yes ] || exit 0
 cat /proc/[0-9]*/comm 2>/dev/null | grep -q 'server$' || exit 0
@@ -28,67 +23,6 @@ case $(me INFO keyspace) in
 esac
 )"""
 """Runs in the container of a node, with its own passwords. A server that has save points writes a snapshot when it stops."""
-
-
-@dataclass(frozen=True)
-class Files:
-    """What INFO tells about a server's files; `is_busy` while a child process writes one or is about to.
-
-    `is_rewriting`: what it writes is the append-only file.
-    """
-
-    append_only: bool
-    is_busy: bool
-    is_rewriting: bool
-    rewrite_ok: bool
-    save_ok: bool
-    progress: int = 0
-
-
-def files(info: str) -> Files:
-    """Read INFO persistence. A server retries a failed first rewrite without end, so such a scheduled retry does not count."""
-    fields = info_fields(info)
-    rewrite_ok = fields.get("aof_last_bgrewrite_status") == "ok"
-    is_retry = not rewrite_ok and fields.get("rdb_bgsave_in_progress") != "1"
-    rewriting = ("aof_rewrite_in_progress",) if is_retry else ("aof_rewrite_in_progress", "aof_rewrite_scheduled")
-    busy = (*rewriting, "rdb_bgsave_in_progress", "async_loading", "loading")
-    return Files(
-        append_only=fields.get("aof_enabled") == "1",
-        is_busy=any(fields.get(name) == "1" for name in busy),
-        is_rewriting=any(fields.get(name) == "1" for name in rewriting),
-        rewrite_ok=rewrite_ok,
-        save_ok=fields.get("rdb_last_bgsave_status") == "ok",
-        progress=int(fields.get("loading_loaded_bytes") or fields.get("current_save_keys_processed", "0")),
-    )
-
-
-def await_idle(link: Link) -> Files:
-    """Until no child of the server writes a file, nor is about to."""
-    return _await(link, lambda found: not found.is_busy)
-
-
-def await_rewritten(link: Link) -> Files:
-    """Until no child of the server writes its append-only file, nor is about to."""
-    return _await(link, lambda found: not found.is_rewriting)
-
-
-def _await(link: Link, has_ended: Callable[[Files], bool]) -> Files:
-    deadline = Deadline(f"{link.node.name} to make progress with its files", STALL_SECONDS, POLL_SECONDS)
-    best = 0
-    while not has_ended(found := files(text(link.ask("INFO", "persistence")))):
-        if found.progress > best:
-            best = found.progress
-            deadline.restart()
-        if not deadline.pause(found):
-            raise Undetermined(deadline.timeout_message)
-    return found
-
-
-def save_snapshot(link: Link) -> bool:
-    """Let a server write all its data into a snapshot; returns whether that has worked."""
-    await_idle(link)
-    link.ask("BGSAVE")
-    return await_idle(link).save_ok
 
 
 def save_changes(fleet: Fleet, inventory: Inventory, observation: Observation, names: Collection[str]) -> Observation:

@@ -6,8 +6,8 @@ the evicted keys again. So it writes its files anew, and restarts if it still ta
 
 from topologies.docker.containers.node_containers import Containers
 from topologies.errors import CheckFailed
-from topologies.operations.converge.data_files import await_idle, save_snapshot
 from topologies.operations.converge.restart import restart_in_place
+from topologies.operations.saving import await_idle, save_snapshot
 from topologies.plan.memory import container_limit
 from topologies.servers.capacity import TOLERANCE
 from topologies.servers.node_connections import Fleet, Link

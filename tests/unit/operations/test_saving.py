@@ -2,7 +2,7 @@
 
 import pytest
 
-from topologies.operations.converge.data_files import files
+from topologies.operations.saving import files
 
 
 @pytest.mark.parametrize(
