@@ -8,7 +8,8 @@ from typing import ClassVar
 
 import pytest
 
-from tests.live.faults import roles
+from tests.explore import network
+from tests.live.faults import roles, wait_until_failed
 from tests.live.harness import ROOT, Stack, engine, run_infra, throw_away_stack
 from tests.live.ledger import Load, fill, lost
 from tests.live.lifecycle import FAST, UP_SECONDS
@@ -213,3 +214,24 @@ def accepted_by_openssl(host: str, port: int, ca: Path, name: str) -> bool:
     )
     assert "CONNECTED" in done.stdout, done.stderr
     return done.returncode == 0 and "Verify return code: 0 (ok)" in done.stdout
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(("name", "version"), [("redis", "7.0"), ("redis", "8.8"), ("valkey", "9.1")])
+def test_a_cluster_returns_to_plaintext_when_a_failed_switch_is_undone(make, name, version):
+    """The update fails between the switch of the servers and the first replacement."""
+    stack = make({"topology": "cluster", "engine": {"name": name, "version": version}, "cluster": {"node_timeout_seconds": 2}})
+    access = stack.access()
+    ledger = fill(access, "kept")
+    replica = access.inventory.node("node-2-2")
+    network.drop({replica.container: [node.address for node in access.inventory.nodes]})
+    wait_until_failed(access, replica.name)
+    stack.script("up", "--set", "tls=preferred", seconds=UP_SECONDS).failed().says("nodes use TLS among themselves")
+    network.drop({replica.container: []})
+
+    stack.script("up", "--unset", "tls", seconds=UP_SECONDS).ok()
+
+    stack.container(replica.name).restart()  # it starts without TLS, and finds the others only if they use none
+    stack.wait_healthy(access, 60)
+    stack.script("drift").ok()
+    assert lost(access, ledger) == []
