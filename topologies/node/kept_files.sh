@@ -122,6 +122,17 @@ has_only_branched() {
     is_pin_current
 }
 
+# has_loaded_empty_log INFO: true if a replica has found no key in the pinned log, as after a restart before its first sync.
+# A full sync that fails also leaves it without keys, so it must not have received anything.
+has_loaded_empty_log() {
+    local info="$1"
+    case $info in
+        *:keys=*) return 1 ;;
+        *aof_enabled:1*total_net_repl_input_bytes:0*) [ -e "$PINNED/$MANIFEST" ] && is_pin_current ;;
+        *) return 1 ;;
+    esac
+}
+
 # Pins the current files, and keeps the former ones if need be. False while the server cannot say whose data it has.
 # It links before it asks: a full sync in between must not pass for an ordinary rewrite.
 review_pin() {
@@ -131,7 +142,14 @@ review_pin() {
     info=$(ask monitor 127.0.0.1 "$PORT" INFO persistence stats replication keyspace)
     read_note
     case $info in
-        *loading:1* | *master_sync_in_progress:1* | *master_link_down_since_seconds:-1*) return 1 ;;
+        *loading:1* | *master_sync_in_progress:1*) return 1 ;;
+        *master_link_down_since_seconds:-1*)
+            if [ "$content" = keys ] && has_loaded_empty_log "$info"; then
+                content=empty:$(log_bytes "$PINNED.new")
+                commit_pin
+            fi
+            return 1
+            ;;
         *role:master*) now_received=$(printf '%s\n' "$info" | field total_net_repl_input_bytes) ;;
         *role:slave*) now_received=replica ;;
         *) return "$NO_ANSWER" ;;

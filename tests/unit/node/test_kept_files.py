@@ -348,3 +348,23 @@ def test_undecided_files_go_last_and_only_for_space(run, settled: str, free_kb: 
     run("prune_kept_files", FREE_KB=free_kb)
     assert sorted(path.parent.name for path in tmp_path.glob("kept/*/dump.rdb")) == list(with_files)
     assert all((tmp_path / "kept" / name).is_dir() for name in set("12345") - set(settled)), "a person still learns of them"
+
+
+NEVER_SYNCED = "aof_enabled:1 total_net_repl_input_bytes:0 role:slave master_link_down_since_seconds:-1"
+
+
+@pytest.mark.parametrize(
+    ("info", "meanwhile", "expected"),
+    [
+        pytest.param(NEVER_SYNCED, ":", [], id="blank"),
+        pytest.param(f"{NEVER_SYNCED} db0:keys=1", ":", ["unknown"], id="with keys"),
+        pytest.param(f"loading:1 {NEVER_SYNCED}", ":", ["unknown"], id="still loading"),
+        pytest.param(NEVER_SYNCED.replace("bytes:0", "bytes:90"), ":", ["unknown"], id="emptied by a failed sync"),
+        pytest.param(NEVER_SYNCED.replace("enabled:1", "enabled:0"), ":", ["unknown"], id="has not loaded its log"),
+        pytest.param(NEVER_SYNCED, "write 1", ["unknown"], id="written later"),
+    ],
+)
+def test_a_blank_node_that_restarts_before_its_first_sync_keeps_nothing(run, info, meanwhile, expected, tmp_path):
+    run(f"new_log 1; pin_at_start; review_pin; {meanwhile}", AOF="yes", INFO=info)
+    run("new_log 2; review_pin", AOF="yes", INFO=AFTER)
+    assert verdicts(tmp_path) == expected
