@@ -287,6 +287,8 @@ def server_info(answer: str) -> ServerInfo:
 
 
 ALMOST_FULL = 0.98
+FIRST_CLIENT_BYTES = 256 * 1024
+"""What a first client costs: its buffers, and a latency histogram of about 25 KB for each command that is new to the server."""
 
 
 def _is_full(fields: Mapping[str, str]) -> bool:
@@ -294,8 +296,12 @@ def _is_full(fields: Mapping[str, str]) -> bool:
     most, policy = int(fields.get("maxmemory", "0")), fields.get("maxmemory_policy", "")
     counted = int(fields.get("used_memory", "0")) - int(fields.get("mem_not_counted_for_evict", "0"))
     evicts = policy.startswith("allkeys-") or (policy.startswith("volatile-") and any(_by_database(fields, "expires").values()))
+    if evicts or not most:
+        return False
+    if counted + FIRST_CLIENT_BYTES >= most:  # a full server that has restarted has not refused anything yet
+        return True
     # A request counts as used memory until it is refused, so a server that refuses large values never looks quite full.
-    return 0 < most * (ALMOST_FULL if oom_errors(fields) else 1) <= counted and not evicts
+    return oom_errors(fields) > 0 and counted >= most * ALMOST_FULL
 
 
 def oom_errors(fields: Mapping[str, str]) -> int:

@@ -20,6 +20,7 @@ from topologies.servers.replies import (
     slot_total,
     uncovered,
 )
+from topologies.util.byte_sizes import MIB
 
 RECORDED = Path(__file__).resolve().parent / "recorded"
 ENGINES = {"redis-7.0": "7.0.15", "redis-8.0": "8.0.2", "valkey-8.1": "8.1.1", "valkey-9.1": "9.1.2"}
@@ -166,6 +167,7 @@ def test_ranges_are_joined_counted_and_their_gaps_found() -> None:
     ("policy", "used", "expiring", "is_full"),
     [
         ("noeviction", 100, 5, True),
+        ("noeviction", 99.9, 5, True),
         ("noeviction", 99, 5, False),
         ("noeviction", 104, 5, True),
         ("allkeys-lru", 104, 0, False),
@@ -173,8 +175,9 @@ def test_ranges_are_joined_counted_and_their_gaps_found() -> None:
         ("volatile-lru", 104, 0, True),
     ],
 )
-def test_a_server_is_full_when_nothing_can_be_evicted(policy: str, used: int, expiring: int, is_full: bool) -> None:
-    memory = f"used_memory:{used + 7}\r\nmem_not_counted_for_evict:7\r\nmaxmemory:100\r\nmaxmemory_policy:{policy}\r\n"
+def test_a_server_is_full_when_nothing_can_be_evicted(policy: str, used: float, expiring: int, is_full: bool) -> None:
+    memory = f"used_memory:{round((used + 7) * MIB)}\r\nmem_not_counted_for_evict:{7 * MIB}\r\n"
+    memory += f"maxmemory:{100 * MIB}\r\nmaxmemory_policy:{policy}\r\n"
     keys = f"db0:keys=3,expires=0,avg_ttl=0\r\ndb3:keys=9,expires={expiring},avg_ttl=0\r\n"
     assert server_info(f"redis_version:8.0.2\r\nrole:master\r\n{memory}{keys}").is_full is is_full
 
