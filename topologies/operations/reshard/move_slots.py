@@ -26,6 +26,7 @@ from topologies.operations.reshard.proposal import Proposal
 from topologies.operations.reshard.readiness import refusing_targets
 from topologies.operations.reshard.slot_contents import find_large_keys
 from topologies.operations.reshard.slot_plan import Move, moves_to, total
+from topologies.operations.reshard.snapshots import save_snapshots
 from topologies.operations.reshard.throttle import Limits
 from topologies.remedies import Message, Remedy, advised, joined
 from topologies.servers.hidden_keys import await_trim
@@ -195,6 +196,10 @@ class _Run:
         count.require_complete(self._access.inventory.stack)
         found, seconds = count.found, time.monotonic() - began
         return MoveResult(progress.slots, found.keys, found.bytes, seconds, progress.longest_stall_seconds, count.keys_before)
+
+    def save_moved_keys(self) -> None:
+        if self._access.inventory.declared.persistence.policy == "rdb":
+            save_snapshots(self._access, self.fleet, self.observe(), self._report)
 
     # Before a round
 
@@ -470,3 +475,4 @@ def _running(access: Access, limits: Limits | None, report: Report, watch: Watch
                     run.journal.unlock(delete=run.is_finished)
                 except ToolkitError as error:
                     report(f"the lock could not be given back: {error!s}")
+        run.save_moved_keys()  # without the lock, which is a key and would be in the snapshot
