@@ -90,7 +90,8 @@ class Session:
     def type(self, line: str, row: FaultKind | None, interruption: Interruption | None = None, was_advised: bool = False) -> Ran:
         """`row` is that of `Command`."""
         command, inventory, at = shlex.split(line)[1], self.sites.live.known.inventory, self.traffic.now()
-        batches = self.application.batches() if was_advised and gives_up_data(line) else {}
+        chooses_a_copy = was_advised and gives_up_data(line) and not self._is_own(line)
+        batches = self.application.batches() if chooses_a_copy else {}
         self.accidents.is_down |= command == "down"
         ran, _ = self._terminal.type(line, interruption)
         self.accidents.is_down &= (command, ran.code) != ("up", ExitCode.OK)
@@ -106,6 +107,10 @@ class Session:
         lost = inf if ran.gives_up_data else allowances.loss_of(inventory, "stop")
         self.record(Allowed(f"`{line}`", at, self.traffic.now() if is_over else Recovered, pause, lost))
         return ran
+
+    def _is_own(self, line: str) -> bool:
+        """Whether the user has run this line without advice, and so has chosen the data that it brings."""
+        return any(isinstance(event, Ran) and event.command == line and not event.was_advised for event in self.history)
 
     def _newer_copy(self, before: dict) -> str:
         """A node that had all batches of keys that its shard's primary has now, and more. Of diverged copies, none is newer."""

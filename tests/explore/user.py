@@ -39,13 +39,17 @@ def follow_advice(
     """Run advised commands until `status` is ok, and give up when the advice goes in a circle or a command breaks.
 
     The advice of a refusal comes before that of `status`, and data is given up only when no other advice is left.
+    A command that has just asked for consent is not repeated without it.
     """
     tried: dict[tuple[frozenset[str], str], bool] = {}  # whether a command has succeeded for these kinds of problems
     of_refusal: Sequence[Advice] = ()
     has_succeeded = False
+    refused = ""
 
     def next_advice(status: Status) -> Advice | None:
-        untried = (advice for advice in (*of_refusal, *status.advice) if (status.kinds, advice.command) not in tried)
+        untried = [advice for advice in (*of_refusal, *status.advice) if (status.kinds, advice.command) not in tried]
+        if any(advice.command == f"{refused} --accept-loss" for advice in of_refusal):
+            untried = [advice for advice in untried if advice.command != refused]
         return min((one for one in untried if is_action(one.command, stacks)), key=lambda one: one.gives_up_data, default=None)
 
     for _ in range(MOST_ADVISED + 2):
@@ -60,6 +64,7 @@ def follow_advice(
             break
         if has_succeeded := ran.code == ExitCode.OK:  # what was refused may work now
             tried = {attempt: True for attempt in tried if tried[attempt]}
+        refused = "" if has_succeeded else advice.command
         if ran.code != ExitCode.BUSY:
             tried[status.kinds, advice.command] = has_succeeded
         later = of_refusal[of_refusal.index(advice) + 1 :] if has_succeeded and advice in of_refusal else ()

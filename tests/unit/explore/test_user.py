@@ -57,6 +57,13 @@ def test_all_steps_of_a_refusal_are_taken_before_the_refused_command_runs_again(
     assert play(before, reactions) == ((), [UP, REPAIR, join, UP])
 
 
+def test_a_command_that_asks_for_consent_is_not_repeated_without_it() -> None:
+    consent = Advice(f"{REPAIR.command} --accept-loss", gives_up_data=True)
+    before, after = trouble("down", REPAIR, consent), trouble("partly repaired", REPAIR, consent)
+    reactions = {(before, REPAIR): (10, (consent,), after), (after, consent): (0, (), OK)}
+    assert play(before, reactions) == ((), [REPAIR, consent])
+
+
 def test_a_circle_ends() -> None:
     down = trouble("down", UP)
     assert play(down, {(down, UP): (10, (REPAIR,), down), (down, REPAIR): (10, (UP,), down)}) == (("down",), [UP, REPAIR])
