@@ -6,6 +6,8 @@ import re
 import shlex
 import subprocess
 import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 from tests.live.docker_hosts import Machines
@@ -13,6 +15,7 @@ from tests.live.harness import ROOT, engine, fresh_name
 from tests.live.programs import Program, remove_components
 from tests.live.shown_output import examples_in, missing_lines
 from tests.live.ssh_servers import SshServers
+from topologies import PROGRAM
 from topologies.drills.events import Fault
 from topologies.drills.history import read_history
 from topologies.drills.report.files import HISTORY
@@ -61,6 +64,17 @@ def with_ssh(user: Program, machines: Machines) -> Program:
     servers = SshServers(machines, Path(user.env["HOME"], "ssh"))
     give_to_user(servers.folder)
     return dataclasses.replace(user, env={**user.env, **servers.environment(user.env["PATH"])})
+
+
+@contextmanager
+def up_on_hosts(user: Program, stack: str) -> Iterator[None]:
+    """Join the hosts of STACK.yaml in the user's folder, and deploy it."""
+    try:
+        user.run(PROGRAM, "hosts", "join", "--stack", stack)
+        user.run(PROGRAM, "up", f"{stack}.yaml")
+        yield
+    finally:
+        remove_components(stack)  # the end of the hosts removes the rest
 
 
 def wheel_of(installation: Path) -> str:

@@ -10,8 +10,7 @@ from redis.exceptions import RedisClusterException
 
 from tests.live.docker_hosts import HOSTS
 from tests.live.harness import build_image, fresh_name
-from tests.live.new_user import WITHOUT_TIME_LIMITS, new_user, wheel_of, with_ssh
-from tests.live.programs import remove_components
+from tests.live.new_user import WITHOUT_TIME_LIMITS, new_user, up_on_hosts, wheel_of, with_ssh
 from tests.live.ssh_servers import SSH_HOSTS
 from tests.waiting import wait_until
 
@@ -27,12 +26,8 @@ def user(machines, installation):
     user.run(COMMAND, "init", stack, "--topology", "cluster")
     with (user.folder / f"{stack}.yaml").open("a") as spec:
         spec.write(yaml.safe_dump(ADDED) + WITHOUT_TIME_LIMITS)
-    try:
-        user.run(COMMAND, "hosts", "join", "--stack", stack)
-        user.run(COMMAND, "up", f"{stack}.yaml")
+    with up_on_hosts(user, stack):
         yield user
-    finally:
-        remove_components(stack)  # the end of the hosts removes the rest
 
 
 def nodes_on(machines, host):

@@ -11,8 +11,7 @@ import yaml
 from tests.live.docker_hosts import HOSTS
 from tests.live.following import advised_line
 from tests.live.harness import ROOT, build_image, fresh_name
-from tests.live.new_user import give_to_user, new_user, wheel_of, with_ssh
-from tests.live.programs import remove_components
+from tests.live.new_user import give_to_user, new_user, up_on_hosts, wheel_of, with_ssh
 from tests.live.ssh_servers import SSH_HOSTS
 from topologies import PROGRAM, ExitCode
 from topologies.remedies import Remedy
@@ -39,12 +38,8 @@ def user(machines, installation):
     shutil.copytree(ROOT / "examples" / "drills", user.folder, dirs_exist_ok=True)
     (user.folder / f"{stack}.yaml").write_text(yaml.safe_dump(SPEC))
     give_to_user(user.folder)
-    try:
-        user.run(PROGRAM, "hosts", "join", "--stack", stack)
-        user.run(PROGRAM, "up", f"{stack}.yaml")
+    with up_on_hosts(user, stack):
         yield user
-    finally:
-        remove_components(stack)  # the end of the hosts removes the rest
 
 
 def write_to_every_shard(user, value):
