@@ -80,24 +80,31 @@ class Writer:
 
 
 def compare(rounds: int, scale: float) -> list[Comparison]:
-    """Crash a primary at least ten times with tiny data, then `rounds` times with 1 GB and with 3 GB in its shard.
-
-    With 1 GB it dies of each cause, otherwise of SIGKILL.
-    """
+    """Kill a primary's process at least ten times with tiny data, then `rounds` times with 1 GB and with 3 GB in its shard."""
     rows = []
     for engine, version in ENGINES:
-        fields: dict[str, Any] = {
-            "engine": {"name": engine, "version": version},
-            "memory": {"maxmemory": f"{256 + 3500 * scale:.0f}mb"},
-        }
-        fields["parameters"] = {"enable-debug-command": "yes"}
-        crashes = _measure(fields, rounds, scale)
+        crashes = _measure(_fields(engine, version, scale), rounds, scale)
         for topology, seconds in TARGET_SECONDS.items():
             plain, ours = (crashes[topology, side] for side in SIDES)
             with_data = round(statistics.median(crash[0].seconds for crash in ours[TINY]) + MORE_WITH_DATA_SECONDS, 2)
             for data in ours:
                 target = seconds if data == TINY else with_data
                 rows += _rows(f"{engine} {version}, {topology}, {data}", ours[data], plain[data], target)
+    return rows
+
+
+def compare_bugs(rounds: int, scale: float) -> list[Comparison]:
+    """Let a primary with 1 GB die of a segfault, and of a failed assertion."""
+    rows = []
+    for (engine, version), topology in itertools.product(ENGINES, TARGET_SECONDS):
+        fields = {"topology": topology, **_fields(engine, version, scale)}
+        with plain_servers(fields) as target:
+            plain = _crash_by_bugs(target, rounds, scale)
+        with our_stack(fields) as target:
+            ours = _crash_by_bugs(target, rounds, scale)
+        allowed = statistics.median(crash[0].seconds for crash in ours[TINY]) + MORE_WITH_DATA_SECONDS
+        for cause in (SEGFAULT, ASSERTION):
+            rows += _rows(f"{engine} {version}, {topology}, {scale:g} GB, {cause}", ours[cause], plain[cause], round(allowed, 2))
     return rows
 
 
@@ -112,6 +119,25 @@ def compare_lost(rounds: int) -> list[Comparison]:
         our_losses, plain_losses = zip(*losses, strict=True)
         rows += _rows(f"{topology}, lost primary, timeout of {timeout} s", our_losses, plain_losses)
     return rows
+
+
+def _fields(engine: str, version: str, scale: float) -> dict[str, Any]:
+    return {
+        "engine": {"name": engine, "version": version},
+        "memory": {"maxmemory": f"{256 + 3500 * scale:.0f}mb"},
+        "parameters": {"enable-debug-command": "yes"},
+    }
+
+
+def _crash_by_bugs(target: Target, rounds: int, scale: float) -> dict[str, list[Crash]]:
+    """Return the crashes by cause, and under `TINY` the kills without data that they are compared with."""
+    crashes = {TINY: [_crash(target) for _ in _paced(rounds)]}
+    await_replicas(target)
+    add_small_keys(target, round(KEYS * scale))
+    for cause in (SEGFAULT, ASSERTION):
+        time.sleep(ROUND_SECONDS)
+        crashes[cause] = [_crash(target, cause) for _ in _paced(rounds)]
+    return crashes
 
 
 def _lose(target: Target) -> Crash:
@@ -137,9 +163,6 @@ def _measure(fields: Mapping[str, Any], rounds: int, scale: float) -> dict[tuple
                     await_replicas(target)
                     fill(target, round(keys * scale))
                     crashes[case][f"{gigabytes * scale:g} GB"] = [_crash(target) for _ in _paced(rounds)]
-                    for cause in (SEGFAULT, ASSERTION) if gigabytes == 1 else ():
-                        time.sleep(ROUND_SECONDS)
-                        crashes[case][f"{scale:g} GB, {cause}"] = [_crash(target, cause) for _ in _paced(rounds)]
     return crashes
 
 

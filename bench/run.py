@@ -74,6 +74,7 @@ WITH_DATA: dict[str, Callable[[int, float], list[Comparison]]] = {
     "reshard": resharding.compare,
     "migrate": migrating.compare,
     "failover": failover.compare,
+    "segfault": failover.compare_bugs,
     "reboot": reboot.compare,
 }
 """These take the rounds and a factor for the amount of data."""
