@@ -1,7 +1,6 @@
 """Refuses specs that cannot work, and warns of those that may not do what was intended. Pure.
 
-Each check is a generator of findings. To add one, write it in the file of its subject and list it here. Figures in the sentences
-were measured; docs/performance.md says how.
+Each check is a generator of findings. To add one, write it in the file of its subject and list it here.
 """
 
 from collections.abc import Callable, Iterator
