@@ -32,6 +32,7 @@ RELEASES = {
     "0.5+": "db58cc28",
     "0.6": "2e9a0205",
     "0.7": "29196000",
+    "0.8": "a1bdad98",
 }
 """`0.5+` is 0.5.0 with the fixes that were published before 0.6.0."""
 WITH_ARCHIVES = [version for version in RELEASES if version != "0.1"]
@@ -73,7 +74,11 @@ def objects(stack: str) -> dict[str, Any]:
 
 @pytest.mark.parametrize(
     ("version", "topology"),
-    cases(RELEASES, TOPOLOGIES, in_suite=("0.1-replication", "0.4-sentinel", "0.5+-cluster", "0.6-sentinel", "0.7-standalone")),
+    cases(
+        RELEASES,
+        TOPOLOGIES,
+        in_suite=("0.1-replication", "0.4-sentinel", "0.5+-cluster", "0.6-sentinel", "0.7-standalone", "0.8-cluster"),
+    ),
 )
 def test_no_node_is_replaced(
     topology: str, release: Path, tmp_path: Path, pytestconfig: pytest.Config, record_property: Any
