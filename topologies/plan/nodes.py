@@ -209,6 +209,11 @@ def node_name(spec: Spec, shard: int, member: int) -> str:
     return f"node-{shard}-{member}" if spec.topology == "cluster" else f"node-{member}"
 
 
+def is_cluster_node(name: str) -> bool:
+    """Whether `node_name` has given this name to a node of a cluster."""
+    return name.count("-") == 2
+
+
 def tls_port_offset(spec: Spec) -> int:
     """How far a node's port for TLS is above its port for plaintext, inside the network."""
     return TLS_PORT_DISTANCE if spec.announces_published_ports else 1

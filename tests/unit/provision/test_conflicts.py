@@ -126,10 +126,13 @@ def test_a_port_that_another_container_publishes_is_refused_with_its_name() -> N
     assert problem.startswith(f"port {port} for node-1 is published by container web")
 
 
-def test_a_cluster_does_not_become_another_topology_in_place() -> None:
-    before, after = plan_of("cluster"), plan_of("sentinel")
-    found = problems(after, engine_with(after, containers=standing(before)))
-    assert any("runs as cluster and cannot become sentinel in place" in problem for problem in found)
+@pytest.mark.parametrize("has_carrier", [True, False], ids=["with the carrier", "after docker container prune"])
+@pytest.mark.parametrize(("deployed", "declared"), [("cluster", "sentinel"), ("standalone", "cluster")])
+def test_a_stack_neither_becomes_a_cluster_nor_stops_being_one(deployed, declared, has_carrier):
+    before, after = plan_of(deployed), plan_of(declared)
+    containers = [found for found in standing(before) if has_carrier or found.running]
+    found = problems(after, engine_with(after, containers=containers))
+    assert any(f"cannot become {declared} in place" in problem for problem in found)
 
 
 def test_standalone_may_become_replication_in_place() -> None:

@@ -20,6 +20,7 @@ from topologies.plan.nodes import (
     TLS_LABEL,
     Plan,
     PlannedNode,
+    is_cluster_node,
 )
 from topologies.plan.redis_conf_parameters import data_node_parameters
 from topologies.provision.preflight.existing_nodes import own_containers
@@ -41,6 +42,7 @@ def problems(plan: Plan, *states: EngineState, own: EngineState | None = None) -
         *address_problems(plan, *states, own=own),
         *_swarm(plan, states),
         *_changes(plan, state),
+        *_other_kind(plan, state),
         *_inside_ports(plan, state),
         *_encryption(plan, state),
         *_open_forwarders(plan, state),
@@ -179,12 +181,23 @@ def _changes(plan: Plan, state: EngineState) -> Iterator[str | Message]:
                 f"{planned[found.name]} is a temporary replica of an interrupted replacement; run `up` with the former "
                 "number of replicas first, which removes it"
             )
-        topology = found.labels.get(f"{LABEL_PREFIX}.topology", plan.spec.topology)
-        if found.name == plan.carrier and topology != plan.spec.topology and "cluster" in (topology, plan.spec.topology):
-            yield (
-                f"stack {plan.stack} runs as {topology} and cannot become {plan.spec.topology} in place, because only a cluster "
-                "spreads its keys over slots; create a second stack and copy the data, or destroy this one first"
-            )
+
+
+def _other_kind(plan: Plan, state: EngineState) -> Iterator[str]:
+    """Refuse to turn a cluster into another topology, or the reverse: new, empty nodes would take the place of all others.
+
+    The names of the nodes decide, because `docker container prune` removes the carrier with its label.
+    """
+    own = own_containers(plan, state)
+    data_nodes = [found.labels[f"{LABEL_PREFIX}.node"] for found in own if found.labels.get(f"{LABEL_PREFIX}.shard", "0") != "0"]
+    is_cluster = plan.spec.topology == "cluster"
+    if all(is_cluster_node(name) == is_cluster for name in data_nodes):
+        return
+    yield (
+        f"stack {plan.stack} runs as {'a single shard' if is_cluster else 'cluster'} and cannot become {plan.spec.topology} in "
+        "place, because only a cluster spreads its keys over slots. To keep the data, undo the change, or copy it to a second "
+        "stack; to replace the stack, delete it with its data first"
+    )
 
 
 def _inside_ports(plan: Plan, state: EngineState) -> Iterator[Message]:
