@@ -17,6 +17,7 @@ from pulumi.dynamic import CheckFailure, CheckResult, CreateResult, DiffResult, 
 from topologies.errors import CheckFailed, InvalidInput
 from topologies.remedies import Message
 from topologies.stack.consent import has_consent
+from topologies.stack.other_state import of_former_name
 from topologies.stack.pulumi_cli.failure_log import record
 from topologies.stack.pulumi_cli.provider_errors import use_plain_errors
 
@@ -127,10 +128,7 @@ def _renamed(olds: dict[str, Any], news: dict[str, Any]) -> str | None:
     before, now = olds.get("stack"), news.get("stack")
     if before is None or before == now:
         return None
-    return (
-        f"stack {before} cannot become {now}: its volumes have that name, so it would start again without its data. Undo the "
-        "renaming (of the Pulumi stack, the project or the component), or declare a new stack and copy the data"
-    )
+    return of_former_name(before, str(now))
 
 
 def _agent_elsewhere(olds: dict[str, Any], news: dict[str, Any]) -> str | Message | None:

@@ -1,7 +1,7 @@
 """Topologies as components of other Pulumi programs: arguments, names, several of them side by side."""
 
 import json
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from contextlib import nullcontext
 from pathlib import Path
 from typing import Any, cast
@@ -21,7 +21,7 @@ IMAGES = {"redis-topologies/node:redis-8.0": "sha256:own", "redis-topologies/cli
 
 
 @pytest.fixture(autouse=True)
-def engine(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Iterator[None]:
+def engine(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     """An empty engine, and a local backend."""
     monkeypatch.setattr(program, "clients_of", lambda _hosts: {"local": None})
     monkeypatch.setattr(survey, "read_state", lambda *_: EngineState("unix:///engine", images=IMAGES))
@@ -29,9 +29,8 @@ def engine(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Iterator[None]:
     monkeypatch.setattr(program, "with_images", lambda spec, _stack, _clients, states, _report: (spec, states))
     monkeypatch.setattr(survey, "with_unused_volumes", lambda _client, state, _plan: state)
     monkeypatch.setenv("PULUMI_BACKEND_URL", f"file://{tmp_path}")
-    component._declared.clear()
-    yield
-    component._declared.clear()
+    monkeypatch.setattr(component, "deployed_resources", list)
+    component._runs.clear()
 
 
 def declare(declaration: Callable[[], pulumi.Output[Any]]) -> tuple[Recorder, Any]:

@@ -3,10 +3,12 @@
 import copy
 import hashlib
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import replace
+from functools import partial
 from typing import Any, Unpack
+from weakref import WeakKeyDictionary
 
 import pulumi
 import pulumi_docker as docker
@@ -19,7 +21,8 @@ from topologies.provision.resources.as_deployed import spec_as_deployed
 from topologies.provision.resources.continuity import with_continuity
 from topologies.provision.resources.own_passwords import Arguments, own_password_inputs
 from topologies.provision.resources.owner import lasting_owner
-from topologies.provision.resources.running_program import running_settings
+from topologies.provision.resources.renaming import DeployedComponent, deployed_components, unless_replacing, with_former_urn
+from topologies.provision.resources.running_program import deployed_resources, running_settings
 from topologies.provision.resources.topology import Topology
 from topologies.spec.arguments import (
     ClusterTopologyArgs,
@@ -30,7 +33,8 @@ from topologies.spec.arguments import (
 )
 from topologies.spec.load import spec_from_data
 from topologies.spec.overrides import describe_overrides
-from topologies.stack.deployed_spec import describe_edits, edited_fields
+from topologies.stack.consent import has_consent
+from topologies.stack.deployed_spec import describe_edits, edited_fields, own_changes
 from topologies.stack.kept import CONVERGENCE_TYPE
 from topologies.stack.program_project import overrides_key, parse_overrides, tell_spec
 from topologies.stack.stack_config import PROJECT
@@ -41,8 +45,8 @@ DIGEST_LENGTH = 6
 Passwords = Mapping[str, PasswordSourceArgs | pulumi.Input[str]]
 """Own passwords by user: where to read each one, as in a spec, or the password itself, usually as a secret `Output`."""
 
-_declared: dict[str, Plan] = {}
-"""Plans of this program by stack: stacks that are created together must not take the same addresses."""
+_runs: WeakKeyDictionary[Any, dict[str, Plan]] = WeakKeyDictionary()
+"""The plans of each run of a program, by its root resource. With the Automation API, one process runs a program many times."""
 
 
 class _Declared(Topology):
@@ -67,11 +71,14 @@ class _Declared(Topology):
             if deployed and (edits := edited_fields(deployed, spec)):
                 pulumi.log.warn(describe_edits(self.stack, edits))
             own_passwords = own_password_inputs(self.stack, deployed or spec, arguments)
-            others = tuple(plan for stack, plan in _declared.items() if stack != self.stack)
+            resources = deployed_resources()
+            # Stacks that are created together must not take the same addresses.
+            others = tuple(plan for stack, plan in _declared().items() if stack != self.stack)
             with lasting_owner(self.stack, f"{pulumi.get_organization()}/{project}/{pulumi_stack}/{name}") as owner:
-                instance = Instance(self.stack, owner, f"{name}-", others)
+                instance = Instance(self.stack, owner, f"{name}-", others, resources)
                 args = with_continuity(prepare_spec(deployed or spec, instance, is_deployed=deployed is not None))
-        _declared[self.stack] = args.plan
+        _declared()[self.stack] = args.plan
+        opts = _keeping_data(self.stack, name, opts or pulumi.ResourceOptions(), deployed_components(resources))
         with _protecting_data_alone(self, opts) as own_opts:
             super().__init__(name, replace(args, passwords=own_passwords), own_opts)
         provider = None if args.plan.spec.hosts else self.get_provider("docker:index/container:Container")
@@ -79,8 +86,33 @@ class _Declared(Topology):
             provider.host.apply(lambda address: require_engine_of_provider(address, name))
 
 
+def _keeping_data(
+    stack: str, name: str, opts: pulumi.ResourceOptions, deployed: Mapping[str, DeployedComponent]
+) -> pulumi.ResourceOptions:
+    """Add the options that keep a component from replacing a stack with data; see `renaming.py`."""
+    former = deployed.get(name)
+    if former:
+        opts = with_former_urn(opts, former)
+    is_new = not (former and former.is_complete)
+    applies_edits = own_changes(stack) is None  # other commands than `up` neither create nor remove a stack
+    if is_new and applies_edits:
+        opts = unless_replacing(opts, stack, partial(_undeclared, deployed, _declared()))
+    return opts
+
+
+def _declared() -> dict[str, Plan]:
+    """The plans that the running program has declared so far, by stack."""
+    return _runs.setdefault(pulumi.runtime.get_root_resource(), {})
+
+
+def _undeclared(components: Iterable[str], declared: Collection[str]) -> dict[str, str]:
+    """Those of the components whose stack is neither declared nor given up, by stack."""
+    stacks = {stack_name(pulumi.get_project(), pulumi.get_stack(), component): component for component in components}
+    return {stack: component for stack, component in stacks.items() if stack not in declared and not has_consent(stack)}
+
+
 @contextmanager
-def _protecting_data_alone(component: pulumi.Resource, opts: pulumi.ResourceOptions | None) -> Iterator[pulumi.ResourceOptions]:
+def _protecting_data_alone(component: pulumi.Resource, opts: pulumi.ResourceOptions) -> Iterator[pulumi.ResourceOptions]:
     """Yield options with which, of the children that are declared in this block, only the convergence inherits `protect`.
 
     It is never replaced, and Pulumi must delete it before any node or volume. So the stack cannot be destroyed, while nodes can
@@ -95,7 +127,7 @@ def _protecting_data_alone(component: pulumi.Resource, opts: pulumi.ResourceOpti
         unprotected.protect = False
         return pulumi.ResourceTransformationResult(child.props, unprotected)
 
-    own = copy.copy(opts or pulumi.ResourceOptions())
+    own = copy.copy(opts)
     own.transformations = [unprotect, *(own.transformations or ())]
     yield own
     is_declaring = False

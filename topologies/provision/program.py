@@ -33,7 +33,7 @@ from topologies.provision.resources.continuity import begin_generation, with_con
 from topologies.provision.resources.own_passwords import own_password_inputs
 from topologies.provision.resources.owner import lasting_owner
 from topologies.provision.resources.provider_engine import bind_to_engine, warn_about_proxy
-from topologies.provision.resources.running_program import running_home, running_settings
+from topologies.provision.resources.running_program import deployed_resources, running_home, running_settings
 from topologies.provision.resources.stack_images import with_images
 from topologies.provision.resources.topology import Topology
 from topologies.provision.resources.topology_args import TopologyArgs
@@ -42,9 +42,11 @@ from topologies.security import rotation_phases
 from topologies.spec.checks import check
 from topologies.spec.fields.stack import Spec
 from topologies.spec.host_names import LOCAL_HOST
-from topologies.stack.absent_hosts import absent_hosts
+from topologies.stack.absent_hosts import absent_hosts, name_of
 from topologies.stack.inventory import Inventory
+from topologies.stack.kept import CONVERGENCE_TYPE, stack_of
 from topologies.stack.lock import UPDATE, Locks
+from topologies.stack.other_state import of_former_name
 from topologies.stack.pulumi_cli.failure_log import as_failure, is_run_by_a_command, record
 from topologies.stack.pulumi_cli.virtualenv import require_virtualenv
 from topologies.stack.spec_project import SpecProject
@@ -107,7 +109,8 @@ def prepare(stack: str, settings: dict[str, str]) -> TopologyArgs:
     spec = deployed or SpecProject(running_home().workspace.folder).stack(stack).spec_by(settings)
     passwords = own_password_inputs(stack, spec)
     with lasting_owner(stack, stack, settings.get(OWNER_KEY)) as owner:
-        args = prepare_spec(spec, Instance(stack, owner), is_deployed=deployed is not None)
+        instance = Instance(stack, owner, resources=deployed_resources())
+        args = prepare_spec(spec, instance, is_deployed=deployed is not None)
     return dataclasses.replace(args, passwords=passwords)
 
 
@@ -117,6 +120,7 @@ def prepare_spec(spec: Spec, instance: Instance, is_deployed: bool = False) -> T
     Raises ToolkitError when the plan cannot be carried out. A spec that `is_deployed` has passed the checks of specs already.
     """
     stack = instance.stack
+    _require_same_name(instance)
     require_virtualenv(running_home().workspace.folder)
     Locks(stack, running_home()).require_no_rival(UPDATE)
     clients = _connect_to_hosts(stack, spec)
@@ -157,6 +161,14 @@ def topology_args(update: Update) -> TopologyArgs:
         has_volumes=update.has_volumes,
         has_kept_data=update.has_kept_data,
     )
+
+
+def _require_same_name(instance: Instance) -> None:
+    """Raises InvalidInput after `pulumi stack rename`. The check of the credentials would come after a new network is created."""
+    for resource in instance.resources:
+        is_own = resource["type"] == CONVERGENCE_TYPE and name_of(resource) == f"{instance.resource_prefix}convergence"
+        if is_own and (before := stack_of(resource)) != instance.stack:
+            raise InvalidInput(of_former_name(str(before), instance.stack))
 
 
 def _connect_to_hosts(stack: str, spec: Spec) -> Clients:

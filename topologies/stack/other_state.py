@@ -17,3 +17,10 @@ def adoption_cost(stack: str) -> str:
         f"every node of stack {stack} is replaced at once, and it gets new passwords and certificates, which locks out its "
         "applications and its former owner"
     )
+
+
+def of_former_name(before: str, now: str) -> str:
+    return (
+        f"stack {before} cannot become {now}: its volumes have that name, so it would start again without its data. Undo the "
+        "renaming (of the Pulumi stack, the project or the component), or declare a new stack and copy the data"
+    )

@@ -36,6 +36,7 @@ def planned(monkeypatch: pytest.MonkeyPatch, stack: str, spec: Spec, *found: Eng
     monkeypatch.setattr(survey, "_own_client", lambda: states[LOCAL_HOST])
     monkeypatch.setattr(survey, "read_state", lambda client, *_: client)
     monkeypatch.setattr(survey, "with_image_ids", lambda _client, state, _images: state)
+    monkeypatch.setattr(program, "deployed_resources", list)
     monkeypatch.setattr(program, "begin_generation", lambda *_: "")
     monkeypatch.setattr(program, "with_images", lambda spec, _stack, _clients, states, _report: (spec, states))
     monkeypatch.setattr(program, "refusals", stop)

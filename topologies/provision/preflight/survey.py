@@ -29,6 +29,7 @@ from topologies.spec.fields.stack import Spec
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.spec.ports_and_subnets import AGENT_OCTET
 from topologies.stack.absent_hosts import forgotten_hosts
+from topologies.stack.state_resources import Resource
 
 Clients = Mapping[str, docker.DockerClient]
 """A client for each Docker host that answers, by the host's name."""
@@ -38,13 +39,14 @@ Clients = Mapping[str, docker.DockerClient]
 class Instance:
     """A stack in a Pulumi program: the name and the owner of its Docker objects, and how the names of its resources begin.
 
-    `others` are stacks that the same program declares, which may not exist yet.
+    `others` are stacks that the same program declares, which may not exist yet. `resources` are those in Pulumi's state.
     """
 
     stack: str
     owner: str
     resource_prefix: str = ""
     others: tuple[Plan, ...] = ()
+    resources: Sequence[Resource] = ()
 
 
 def read_hosts(spec: Spec, instance: Instance, clients: Clients) -> tuple[EngineState, ...]:

@@ -12,7 +12,7 @@ import pulumi
 from topologies.docker.state.state_guard import StateGuard
 from topologies.errors import InvalidInput, ToolkitError, Unreachable
 from topologies.provision.resources.as_deployed import settings_as_deployed
-from topologies.provision.resources.running_program import running_home
+from topologies.provision.resources.running_program import exported_state, running_home
 from topologies.provision.resources.topology_args import TopologyArgs
 from topologies.remedies import Remedy, advised
 from topologies.spec.host_names import LOCAL_HOST
@@ -20,7 +20,7 @@ from topologies.stack import deployed_settings, kept
 from topologies.stack.deployed_settings import SECRET, Deployed, Settings
 from topologies.stack.deployed_spec import own_changes
 from topologies.stack.pulumi_cli import failure_log
-from topologies.stack.pulumi_cli.failures import NoPassphrase, NoStack
+from topologies.stack.pulumi_cli.failures import NoStack
 from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.stack.stack_config import StackConfig
 
@@ -30,14 +30,9 @@ def begin_generation(stack: str, owner: str, clients: Iterable[docker.DockerClie
 
     Pulumi lets the program exit after the last step, so that is when the Docker hosts get their copy of the state.
     """
-    home = running_home()
-    if not home.is_callable:
+    if exported_state() is None:
         return ""
-    try:
-        home.export()
-    except (NoStack, NoPassphrase):  # an inline program gets neither the backend nor the passphrase of its workspace
-        return ""
-    guard = StateGuard(home, stack, owner, clients)
+    guard = StateGuard(running_home(), stack, owner, clients)
     generation = guard.require_current(change)
     if not pulumi.runtime.is_dry_run():
         atexit.register(guard.save, generation)

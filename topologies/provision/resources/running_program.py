@@ -6,14 +6,39 @@ from pathlib import Path
 
 import pulumi
 
+from topologies.stack.pulumi_cli.failures import NoPassphrase, NoStack
 from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.stack.pulumi_cli.workspace import Workspace
 from topologies.stack.spec_project import PREVIEW_VARIABLE
+from topologies.stack.state_resources import Resource, State, resources_in
 
 
 def running_home() -> PulumiStack:
     name = f"{pulumi.get_organization()}/{pulumi.get_project()}/{pulumi.get_stack()}"
     return PulumiStack(name, Workspace(Path(pulumi.get_root_directory() or ".").resolve()))
+
+
+def exported_state() -> State | None:
+    """The state of the running program; None if Pulumi's command line cannot export it from here."""
+    home = running_home()
+    if not home.is_callable:
+        return None
+    try:
+        return home.export()
+    except (NoStack, NoPassphrase):  # an inline program gets neither the backend nor the passphrase of its workspace
+        return None
+
+
+def deployed_resources() -> list[Resource]:
+    """The resources in the state of the running program. Of each, only `urn`, `type` and `outputs` are certain to be there."""
+    if (state := exported_state()) is not None:
+        return resources_in(state)
+    try:  # Pulumi's engine has the backend in any case, but this function of it is not documented
+        found = pulumi.runtime.invoke("pulumi:pulumi:readStackResourceOutputs", {"stackName": running_home().name}).value
+    except Exception as error:  # the SDK raises no more specific type
+        pulumi.log.warn(f"Pulumi's state cannot be read, so a renamed component would replace its stack unnoticed: {error}")
+        return []
+    return [{"urn": urn, **resource} for urn, resource in (found or {}).get("outputs", {}).items()]
 
 
 def running_settings(namespace: str) -> dict[str, str]:
