@@ -31,6 +31,7 @@ def descriptions(plan, docker_host):
 def inspection_of(description, more_labels):
     request = api_config(description)
     return {
+        "Id": f"id-of-{description.name}",
         "Image": image_id(description.image),
         "State": {"Running": True},
         "Config": request | {"Labels": request["Labels"] | more_labels},

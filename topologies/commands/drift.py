@@ -1,6 +1,6 @@
 """Compares the live servers and containers of a stack with its spec, and changes nothing. Exits with 10 when they differ."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import asdict, dataclass
 
 from rich import box
@@ -8,6 +8,7 @@ from rich.table import Table
 
 from topologies.backup.agent.notes import agent_problem
 from topologies.commands._command import JsonOption, StackOption, make_console, print_json
+from topologies.docker.state.state_guard import answering_engines
 from topologies.errors import ExitCode, Unreachable
 from topologies.health.diagnosing.diagnosis import diagnose
 from topologies.health.diagnosing.problem_kinds import ProblemKind
@@ -17,8 +18,12 @@ from topologies.health.observing.drift import Drift, settings_drift
 from topologies.health.observing.endpoint_routes import misrouted_endpoints
 from topologies.health.observing.facts import Facts
 from topologies.health.observing.observation import observe_fleet
+from topologies.provision.lifecycle.unknown_objects import find_unknown
 from topologies.remedies import Advice
 from topologies.servers.node_connections import Fleet
+from topologies.stack.inventory import Inventory
+from topologies.stack.program_project import SavedStack
+from topologies.stack.stack import Stack
 from topologies.util.plural import plural
 
 
@@ -45,6 +50,15 @@ def table(found: list[Row]) -> Table:
     return shown
 
 
+def _unknown_containers(stack: Stack, inventory: Inventory) -> Iterator[Drift]:
+    """The containers that Pulumi's state lacks. Saved outputs have no state to compare with."""
+    if isinstance(stack, SavedStack):
+        return
+    unknown = find_unknown(answering_engines(inventory.declared.hosts), stack, inventory.owner)
+    for found in (*unknown.importable, *unknown.running_leftovers):
+        yield Drift(found.name.removeprefix(f"redis-{stack}-"), "container", "in Pulumi's state", "created outside Pulumi")
+
+
 def main(stack: StackOption, as_json: JsonOption = False) -> ExitCode:
     """Show every parameter, user, address, image and limit that is not as declared, and problems of shards and slots.
 
@@ -59,6 +73,7 @@ def main(stack: StackOption, as_json: JsonOption = False) -> ExitCode:
         if not seen.answering:
             raise Unreachable(f"stack {stack}: ", judged.causes[0].message)
         drifts = [*settings_drift(fleet, access, seen), *container_drift(inventory), *endpoint_drift(inventory)]
+    drifts += _unknown_containers(stack, inventory)
     if problem := agent_problem(inventory):
         drifts.append(Drift("", "backup agent", "running", problem))
     found = [

@@ -25,6 +25,7 @@ from topologies.plan.nodes import CLIENT_IMAGE, Plan
 from topologies.plan.shape import shape
 from topologies.provision.directions import directions
 from topologies.provision.preflight.existing_nodes import present_endpoints
+from topologies.provision.preflight.imported_nodes import RecordedObjects, unknown_containers
 from topologies.provision.preflight.server_checks import check_with_servers
 from topologies.provision.preflight.survey import Clients, Instance, read_hosts, survey
 from topologies.provision.preflight.update import Update, refusals, refuse
@@ -37,7 +38,7 @@ from topologies.provision.resources.running_program import deployed_resources, r
 from topologies.provision.resources.stack_images import with_images
 from topologies.provision.resources.topology import Topology
 from topologies.provision.resources.topology_args import TopologyArgs
-from topologies.remedies import Remedy
+from topologies.remedies import Remedy, advised
 from topologies.security import rotation_phases
 from topologies.spec.checks import check
 from topologies.spec.fields.stack import Spec
@@ -49,7 +50,7 @@ from topologies.stack.lock import UPDATE, Locks
 from topologies.stack.other_state import of_former_name
 from topologies.stack.pulumi_cli.failure_log import as_failure, is_run_by_a_command, record
 from topologies.stack.pulumi_cli.virtualenv import require_virtualenv
-from topologies.stack.spec_project import SpecProject
+from topologies.stack.spec_project import PREVIEW_VARIABLE, SpecProject
 from topologies.stack.stack_config import OWNER_KEY, PROJECT
 from topologies.util.byte_sizes import format_bytes
 
@@ -135,6 +136,7 @@ def prepare_spec(spec: Spec, instance: Instance, is_deployed: bool = False) -> T
     pulumi.log.info(f"stack {stack}: {shape(spec)}; at most {format_bytes(update.plan.memory_total_bytes)} of memory")
 
     refuse(stack, *refusals(update))
+    _check_unknown_containers(update, instance.recorded)
     if not (spec.network.publish or spec.hosts):
         require_route_from_container(stack, update.plan.subnet)
     check_with_servers(update, clients)
@@ -198,6 +200,24 @@ def _check_spec(spec: Spec, stack: str, memory_bytes: int) -> None:
         from topologies.monitoring.receiver_check import require_valid_receivers  # noqa: PLC0415 - slow, and few stacks have one
 
         require_valid_receivers(stack, spec.monitoring.alertmanager)
+
+
+def _check_unknown_containers(update: Update, recorded: RecordedObjects) -> None:
+    """Warn of containers that Pulumi's state lacks. Raises PlanRefused if the update would have to create or remove one.
+
+    Our own `up` has imported them before the program runs, and its dry run says so itself.
+    """
+    unknown = list(unknown_containers(update.hosts, recorded))
+    if not unknown or PREVIEW_VARIABLE in os.environ:
+        return
+    stack = update.plan.stack
+    message = advised(
+        f"Pulumi's state lacks the running containers {', '.join(unknown)}, as it does after another tool has re-created them",
+        Remedy.UP(stack, when="to import them without a restart"),
+    )
+    if update.replaced or update.moved_from or update.shape_change.leaving or not recorded.names.issuperset(unknown):
+        refuse(stack, message)
+    pulumi.log.warn(str(message))
 
 
 def require_this_engine(address: str | None, source: str) -> None:

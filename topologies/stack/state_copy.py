@@ -6,7 +6,6 @@ import zlib
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from graphlib import TopologicalSorter
 from typing import Any
 
 from topologies.stack.generation import Generation
@@ -16,11 +15,10 @@ from topologies.stack.pulumi_cli.state_file import STACK_TYPE, revealed
 from topologies.stack.state_resources import (
     Resource,
     State,
+    in_dependency_order,
     inputs_of,
-    not_mentioning,
     outputs_of,
     own_resources,
-    prerequisites,
     provider_urn,
     resources_in,
 )
@@ -102,22 +100,10 @@ class StateCopy:
             replaced |= {resource["urn"] for resource in resources_in(older) if resource["type"] == STACK_TYPE}
         staying = [resource for resource in resources_in(older) if resource["urn"] not in replaced]
         present = {resource["urn"] for resource in staying}
-        resources = _linked([*staying, *(resource for resource in resources_in(self.state) if resource["urn"] not in present)])
+        added = [resource for resource in resources_in(self.state) if resource["urn"] not in present]
+        resources = in_dependency_order([*staying, *added])
         return {**self.state, **older, "deployment": {**self.state["deployment"], "resources": resources}}
 
 
 def _is_from_spec_file(own: list[Resource]) -> bool:
     return "settings" in inputs_of(own, CREDENTIALS_TYPE)
-
-
-def _linked(resources: list[Resource]) -> list[Resource]:
-    """Sort merged resources by their dependencies and drop dangling references, as Pulumi requires."""
-    ids = {resource["urn"]: resource.get("id") for resource in resources}
-    linked, graph = [], TopologicalSorter[str]()
-    for resource in resources:
-        urn = provider_urn(resource)
-        provider = {"provider": f"{urn}::{ids[urn]}"} if urn else {}
-        linked.append(not_mentioning(resource, prerequisites(resource) - ids.keys()) | provider)
-        graph.add(resource["urn"], *prerequisites(resource) & ids.keys())
-    positions = {urn: position for position, urn in enumerate(graph.static_order())}
-    return sorted(linked, key=lambda resource: positions[resource["urn"]])

@@ -1,6 +1,7 @@
 """Finds the resources of one stack in an exported Pulumi state, which may hold other stacks and a user's own resources. Pure."""
 
 from collections.abc import Collection, Iterable, Mapping
+from graphlib import TopologicalSorter
 from typing import Any
 
 from topologies.stack.kept import stack_of
@@ -52,3 +53,16 @@ def not_mentioning(resource: Mapping[str, Any], gone: Collection[str]) -> Resour
             name: [urn for urn in urns or () if urn not in gone] for name, urns in resource["propertyDependencies"].items()
         }
     return changed
+
+
+def in_dependency_order(resources: list[Resource]) -> list[Resource]:
+    """Sort resources by their dependencies and drop dangling references, as Pulumi requires."""
+    ids = {resource["urn"]: resource.get("id") for resource in resources}
+    linked, graph = [], TopologicalSorter[str]()
+    for resource in resources:
+        urn = provider_urn(resource)
+        provider = {"provider": f"{urn}::{ids[urn]}"} if urn else {}
+        linked.append(not_mentioning(resource, prerequisites(resource) - ids.keys()) | provider)
+        graph.add(resource["urn"], *prerequisites(resource) & ids.keys())
+    positions = {urn: position for position, urn in enumerate(graph.static_order())}
+    return sorted(linked, key=lambda resource: positions[resource["urn"]])

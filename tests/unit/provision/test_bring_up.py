@@ -1,5 +1,7 @@
 """What `redis-topologies up` does before Pulumi runs."""
 
+from types import SimpleNamespace
+
 import pytest
 
 from tests.unit.projects import checkout
@@ -17,7 +19,8 @@ def test_a_forgotten_host_that_is_back_loses_its_old_containers_first(monkeypatc
     spec = Spec.model_validate({"topology": "cluster", "tls": "required", "hosts": hosts})
     done: list[str] = []
     monkeypatch.setattr(update_hosts, "docker_client", lambda address: address)
-    monkeypatch.setattr(update_hosts, "remove_unknown", lambda engines, *_, **__: done.extend(engines))
+    monkeypatch.setattr(update_hosts, "objects_of", lambda engines, _: [SimpleNamespace(id=engine) for engine in engines])
+    monkeypatch.setattr(update_hosts, "remove_leftovers", lambda _, leftovers: done.extend(found.id for found in leftovers))
     monkeypatch.setattr(old_copies, "require_no_old_copies", lambda _, host, __: done.append(f"data on {host}"))
     update_hosts.clean_newcomers(checkout(tmp_path).stack("shop"), spec, StackState(engines={"a": "ssh://a", "b": "ssh://b"}))
     assert done == ["ssh://c"]

@@ -1,19 +1,15 @@
 """What a killed Pulumi leaves in the state and on the engine."""
 
 from contextlib import nullcontext
-from dataclasses import replace
 from types import SimpleNamespace
-from typing import cast
 
-import docker
 import pytest
 
 from topologies.errors import CheckFailed, Unreachable
-from topologies.operations.converge import data_files
 from topologies.paths import PROJECT_FOLDER
 from topologies.provision.lifecycle import recovery
-from topologies.provision.lifecycle.recovery import StackObject, StackState, parse_state, unknown_objects
-from topologies.spec.fields.stack import HostSpec, Spec
+from topologies.provision.lifecycle.recovery import StackState, parse_state
+from topologies.spec.fields.stack import HostSpec
 from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.stack.spec_project import SpecProject, SpecStack
 
@@ -39,26 +35,6 @@ def test_the_state_gives_ids_and_what_was_cut_off() -> None:
         }
     }
     assert parse_state(exported) == StackState(("creating node-2",), frozenset({"abc"}))
-
-
-def test_what_the_state_knows_is_not_left_over() -> None:
-    known = (StackObject("container", "abc", "redis-a-node-1"), StackObject("network", "net", "redis-a"))
-    assert unknown_objects(known, StackState((), frozenset({"abc", "net"}))) == ()
-
-
-def test_left_over_containers_go_before_their_network() -> None:
-    network, second, first = (
-        StackObject("network", "n", "a"),
-        StackObject("container", "2", "node-2"),
-        StackObject("container", "1", "node-1"),
-    )
-    assert unknown_objects((network, second, first), StackState((), frozenset())) == (first, second, network)
-
-
-def test_a_container_made_by_hand_under_a_known_name_is_left_over() -> None:
-    """The id decides: a name says nothing about who made a container."""
-    impostor = StackObject("container", "other", "redis-a-node-1")
-    assert unknown_objects((impostor,), StackState((), frozenset({"abc"}))) == (impostor,)
 
 
 def test_containers_that_should_run_are_named_and_the_carrier_is_not() -> None:
@@ -151,44 +127,3 @@ def test_the_name_of_a_host_is_not_given_to_another_machine(
     state = StackState(engines={"a": "ssh://a", "b": "ssh://b"})
     with pytest.raises(CheckFailed, match="its containers are on the one at ssh://b") if is_refused else nullcontext():
         recovery.require_same_machines("shop", state, hosts)
-
-
-NODE = StackObject("container", "new", "redis-a-node-1", "running", shard=1)
-
-
-@pytest.mark.parametrize(
-    ("known", "is_only_copy"),
-    [
-        ((), True),
-        ((StackObject("container", "abc", "redis-a-node-2", "running", shard=1),), False),
-        ((StackObject("container", "abc", "redis-a-node-2", "exited", shard=1),), True),
-        ((StackObject("container", "abc", "redis-a-node-2", "running", shard=2),), True),
-    ],
-)
-def test_a_node_that_the_state_does_not_know_may_have_the_only_copy(known: tuple[StackObject, ...], is_only_copy: bool) -> None:
-    """An old state that is brought back names containers that are gone."""
-    state = StackState(ids=frozenset({"abc", "gone"}), running={"gone": "redis-a-node-1"})
-    assert recovery.only_copies((NODE, *known), state) == ((NODE,) if is_only_copy else ())
-
-
-@pytest.mark.parametrize("is_certain", [True, False], ids=["own backend", "remote backend"])
-@pytest.mark.parametrize("accepts_loss", [False, True])
-def test_nothing_is_removed_on_any_host_while_one_has_the_only_copy(
-    accepts_loss: bool, is_certain: bool, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    spec = Spec.model_validate({"topology": "standalone", "change": {"accept_loss": accepts_loss}})
-    other, network = replace(NODE, id="other", name="redis-a-node-2"), StackObject("network", "net", "redis-a")
-    here, there = (SimpleNamespace(containers=SimpleNamespace(get=lambda id: id)) for _ in range(2))
-    removed: list[str] = []
-    monkeypatch.setattr(SpecStack, "spec", lambda *_: spec)
-    monkeypatch.setattr(recovery, "_objects_of", lambda client, *_: (other, network) if client is here else (NODE, network))
-    monkeypatch.setattr(recovery, "_remove", lambda _, found: removed.append(found.name))
-    monkeypatch.setattr(data_files, "loss_without_state", lambda id: "has keys in memory alone" if id == NODE.id else None)
-    engines = cast(list[docker.DockerClient], [here, there])
-    with nullcontext() if accepts_loss else pytest.raises(CheckFailed, match=": redis-a-node-1 has keys in memory alone"):
-        recovery.remove_unknown(engines, stack("a"), StackState(), certain=is_certain, keeps_data=True)
-    assert removed == ([NODE.name, other.name, network.name] if accepts_loss and is_certain else [])
-
-
-def test_a_paused_node_cannot_be_asked() -> None:
-    assert "is paused" in (recovery._loss(cast(docker.DockerClient, None), replace(NODE, status="paused")) or "")

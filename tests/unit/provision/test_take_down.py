@@ -22,9 +22,11 @@ from topologies.paths import PROJECT_FOLDER
 from topologies.provision.lifecycle import bring_up, other_owners, recovery
 from topologies.provision.lifecycle import take_down as module
 from topologies.provision.lifecycle.confirmation import Declined
+from topologies.provision.lifecycle.deployed_objects import CONTAINER_TYPE
 from topologies.provision.lifecycle.program_stacks import Created, created_in_state
-from topologies.provision.lifecycle.recovery import CONTAINER_TYPE, PROVIDER_TYPE, VOLUME_TYPE, labels_of
+from topologies.provision.lifecycle.recovery import PROVIDER_TYPE, VOLUME_TYPE
 from topologies.provision.lifecycle.take_down import NETWORK_TYPE, take_down
+from topologies.provision.lifecycle.unknown_objects import Unknown, labels_of
 from topologies.remedies import Remedy
 from topologies.stack import kept
 from topologies.stack.lock import RESTORE
@@ -113,6 +115,8 @@ def engine(monkeypatch: pytest.MonkeyPatch, tmp_path: Any) -> Engine:
     monkeypatch.setattr(module, "require_current_state", lambda _: None)
     monkeypatch.setattr(module.StateGuard, "require_current", lambda _: None)
     monkeypatch.setattr(module, "take_over_settings", lambda *_: None)
+    monkeypatch.setattr(module, "finish_interrupted", lambda _: True)
+    monkeypatch.setattr(module, "import_unknown", lambda *_: Unknown({}))
     monkeypatch.setattr(kept, "keep", lambda _: None)
     monkeypatch.setattr(kept, "read_records", lambda _: [])
     monkeypatch.setattr(kept, "forget", lambda _, stack: made.forgotten.append(stack))
@@ -203,10 +207,10 @@ def test_a_program_that_gives_its_stacks_up_ends_migrations_into_them(
         module.take_down_program(program(tmp_path), "delete")
 
 
-def test_a_preview_deletes_no_kept_data(engine: Engine, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_preview_deletes_no_kept_data_and_removes_no_container(engine: Engine, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(module, "import_unknown", lambda *_: pytest.fail("a preview has changed the state"))
     monkeypatch.setattr(PulumiStack, "exists", lambda _: True)
     monkeypatch.setattr(PulumiStack, "run_in_terminal", lambda *_: ExitCode.OK)
-    monkeypatch.setattr(module, "recover", lambda *_, **__: recovery.StackState())
     assert take_down(cluster(), "delete", ["--preview-only"]) == ExitCode.OK
     assert (engine.done, engine.forgotten) == ([], [])
 
@@ -224,7 +228,6 @@ def fail_to_destroy(engine: Engine, monkeypatch: pytest.MonkeyPatch, refusal: st
     monkeypatch.setattr(PulumiStack, "exists", lambda _: True)
     monkeypatch.setattr(PulumiStack, "run_in_terminal", lambda *_: ExitCode.BROKEN)
     monkeypatch.setattr(PulumiStack, "export", lambda _: {"deployment": {"resources": resources}})
-    monkeypatch.setattr(module, "recover", lambda *_, **__: recovery.StackState())
 
 
 def test_a_network_that_docker_has_miscounted_does_not_keep_a_stack_from_going_down(
@@ -276,7 +279,6 @@ def test_hosts_that_want_a_certificate_are_asked_with_it_also_after_the_nodes_ar
     monkeypatch.setattr(recovery, "docker_client", connect)
     monkeypatch.setattr(PulumiStack, "exists", lambda _: True)
     monkeypatch.setattr(PulumiStack, "run_in_terminal", lambda *_: ExitCode.OK)
-    monkeypatch.setattr(module, "recover", lambda *_, **__: recovery.StackState())
     assert take_down(cluster(), "delete") == ExitCode.OK
     assert used == ["/certificates"]
 
@@ -296,7 +298,6 @@ def test_data_that_no_volume_has_is_not_promised_to_be_kept(
     monkeypatch.setattr(PulumiStack, "exists", lambda _: True)
     monkeypatch.setattr(SpecStack, "access", lambda _: SimpleNamespace(inventory=inventory))
     monkeypatch.setattr(PulumiStack, "run_in_terminal", destroy)
-    monkeypatch.setattr(module, "recover", lambda *_, **__: recovery.StackState())
     monkeypatch.setattr(module, "Fleet", nullcontext)
     monkeypatch.setattr(module, "observe_fleet", lambda *_: seen)
     monkeypatch.setattr(module, "temporary_primaries", lambda _: ())
@@ -315,7 +316,6 @@ def test_a_server_that_hangs_may_have_data_that_no_volume_has(engine: Engine, mo
     monkeypatch.setattr(PulumiStack, "exists", lambda _: True)
     monkeypatch.setattr(SpecStack, "access", lambda _: SimpleNamespace(inventory=inventory))
     monkeypatch.setattr(PulumiStack, "run_in_terminal", lambda *_: pytest.fail("the stack was destroyed"))
-    monkeypatch.setattr(module, "recover", lambda *_, **__: recovery.StackState())
     monkeypatch.setattr(module, "Fleet", nullcontext)
     monkeypatch.setattr(module, "observe_fleet", lambda *_: observed(inventory, {}))
     monkeypatch.setattr(module, "temporary_primaries", lambda _: ())
@@ -343,7 +343,6 @@ def test_a_temporary_replica_that_is_primary_is_not_removed_with_its_data(
     monkeypatch.setattr(PulumiStack, "exists", lambda _: True)
     monkeypatch.setattr(SpecStack, "access", lambda _: SimpleNamespace(inventory=inventory))
     monkeypatch.setattr(PulumiStack, "run_in_terminal", lambda *_: pytest.fail("the stack was destroyed"))
-    monkeypatch.setattr(module, "recover", lambda *_, **__: recovery.StackState())
     monkeypatch.setattr(node_containers.Containers, "labelled", lambda *_: map(made, files))
     with pytest.raises(UsageError, match=r"has left redis-shop-node-3 as primary, .* run `redis-topologies up"):
         take_down(cluster(), "keep")

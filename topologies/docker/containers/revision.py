@@ -14,6 +14,8 @@ from topologies.docker.engine.engine_state import EngineState
 from topologies.plan.nodes import LABEL_PREFIX
 
 REVISION_LABEL = f"{LABEL_PREFIX}.revision"
+IMPORTED = "imported"
+"""The revision in Pulumi's state of a container from outside. It equals no digest, so the provider can always replace it."""
 CHANGED_IN_PLACE = ("memory_mib", "cpu_shares", "restart")
 """The fields of a description that Docker changes on a running container."""
 
@@ -39,7 +41,7 @@ def is_outdated(description: ContainerDescription, host: EngineState) -> bool:
     inspection = host.inspections.get(description.name or "")
     if inspection is None:
         return False
-    if inspection["Image"] != host.images[description.image]:
+    if description.name in host.edited or inspection["Image"] != host.images[description.image]:
         return True
     recorded: str | None = inspection["Config"]["Labels"].get(REVISION_LABEL)
     if recorded is None:

@@ -10,7 +10,7 @@ from contextlib import closing
 from functools import cache
 from pathlib import Path
 from types import SimpleNamespace
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 from urllib.parse import urlsplit
 
 import docker
@@ -277,6 +277,11 @@ def _refused_certificate(address: str, error: str) -> str:
     reason = found[1] if found else "no reason given"
     remedy = "DOCKER_CERT_PATH must have the ca.pem that signed it"
     return f"the certificate of the Docker engine at {address} was not accepted ({reason}): {remedy}"
+
+
+def address_of_client(client: docker.DockerClient) -> str:
+    """The address with which a client was opened. For ssh://, its `base_url` is that of a local relay."""
+    return cast(_Connection, client.api).address
 
 
 def clients_of(hosts: "Mapping[str, HostSpec]") -> dict[str, docker.DockerClient]:

@@ -88,6 +88,8 @@ class EngineState:
     """Of several engines: an image's id on any of them -> its id in `images`. The ids differ between image stores."""
     inspections: Mapping[str, Mapping[str, Any]] = field(default_factory=dict, repr=False)
     """`docker inspect` of one stack's containers by their names, where that was read."""
+    edited: frozenset[str] = frozenset()
+    """Those of them that were re-created outside Pulumi with other settings than their revision stands for."""
 
 
 def read_state(

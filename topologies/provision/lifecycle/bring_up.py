@@ -71,8 +71,8 @@ def bring_up(
         _configure(stack, changes)
         if changes.keys() & {OWNER_KEY, SPEC_KEY}:  # they decide where the stack is found
             require_current_state(stack)
-        _confirm_adoption(stack, former_owner, has_yes(options))
-        state = recover(stack)
+        has_agreed = _confirm_adoption(stack, former_owner, has_yes(options))
+        state = recover(stack, yes=has_agreed or has_yes(options))
         require_same_machines(stack, state, spec.hosts)
         require_members(stack, spec, state)
         clean_newcomers(stack, spec, state)
@@ -123,10 +123,10 @@ def take_over_settings(stack: SpecStack, report: Report, file: Path | None = Non
         report(f"taken over from the deployed stack: {line}")
 
 
-def _confirm_adoption(stack: SpecStack, former_owner: str | None, yes: bool) -> None:
+def _confirm_adoption(stack: SpecStack, former_owner: str | None, yes: bool) -> bool:
     """Unless the user agrees, the owner id does not stay: it would let the next `down` delete the other owner's data."""
     try:
-        confirm_adoption(stack, yes)
+        return confirm_adoption(stack, yes)
     except (Declined, KeyboardInterrupt):
         stack.override({OWNER_KEY: former_owner})
         raise

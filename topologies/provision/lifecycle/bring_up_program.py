@@ -11,10 +11,12 @@ from topologies.docker.engine.engine_affinity import follow_stacks
 from topologies.docker.state.state_guard import StateGuard
 from topologies.errors import Busy, ExitCode, ToolkitError, Unreachable
 from topologies.provision.directions import directions
+from topologies.provision.lifecycle.confirmation import has_yes
 from topologies.provision.lifecycle.failure_cause import with_cause
 from topologies.provision.lifecycle.healing import finish_healing, heal
-from topologies.provision.lifecycle.recovery import StackState, finish_pending, parse_state, remove_unknown
+from topologies.provision.lifecycle.recovery import StackState, finish_pending, parse_state
 from topologies.provision.lifecycle.undo_advice import undo_advice, with_advice
+from topologies.provision.lifecycle.unknown_objects import clear_unknown
 from topologies.provision.lifecycle.update_hosts import (
     clean_former_places,
     clean_newcomers,
@@ -128,9 +130,10 @@ def _update(project: ProgramProject, owners: Mapping[str, str], arguments: Seque
         return run_with_pulumi_output(home, arguments, again)
     is_certain = bool(state.pending) or home.workspace.backend_folder is not None
     end_orphaned_plugins(home.workspace.folder)
-    state = finish_pending(home, state)
+    finish_pending(home, state)
     for name, owner in owners.items():
-        remove_unknown(engines, project.by_full_name(name), state, is_certain, keeps_data=True, owner=owner)
+        clear_unknown(engines, project.by_full_name(name), is_certain=is_certain, yes=has_yes(arguments), owner=owner)
+    state = parse_state(home.state, absent_hosts(home))
     states = {stack: parse_state(home.state, absent_hosts(home), stack.resource_prefix) for stack in on_hosts}
     for stack, spec in on_hosts.items():
         require_members(stack, spec, states[stack])

@@ -10,8 +10,9 @@ from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.program_state import COMPONENT_TYPE
 
 Kind = Literal["container", "network", "volume", "image"]
+CONTAINER_TYPE = "docker:index/container:Container"
 KINDS: Mapping[str, Kind] = {
-    "docker:index/container:Container": "container",
+    CONTAINER_TYPE: "container",
     "docker:index/network:Network": "network",
     "docker:index/volume:Volume": "volume",
     "docker:index/remoteImage:RemoteImage": "image",

@@ -36,13 +36,15 @@ def _own_ids(stack: SpecStack) -> Iterable[str | None]:
         yield stack.spec().data.adopt_owner
 
 
-def confirm_adoption(stack: SpecStack, yes: bool) -> None:
-    """State the cost before `up` takes over a stack whose passwords it does not know. Raises Declined."""
+def confirm_adoption(stack: SpecStack, yes: bool) -> bool:
+    """State the cost before `up` takes over a stack whose passwords it does not know; returns whether it did. Raises Declined."""
     if OWNER_KEY not in stack.settings() or own_resources(stack.home.export(), stack.name):
-        return
+        return False
     found = [one for one in namesakes(open_engines(stack, StackState()), stack.name) if one.owner == stack.owner]
     has_nodes = any(one.nodes for one in found)
     if has_nodes or (found and not kept.read_record(stack.home, stack.name)):
         cost = adoption_cost(stack.name) if has_nodes else f"stack {stack} gets new passwords and certificates"
         harmless = "With the passphrase of the former state in PULUMI_CONFIG_PASSPHRASE_FILE, a running stack stays as it is"
         confirm(f"up: the data stays, but {cost}. {harmless}", "Adopt it?", yes)
+        return True
+    return False

@@ -2,15 +2,18 @@
 
 import json
 from collections.abc import Iterator, Sequence
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
-from topologies.docker.engine.docker_client import use_no_certificates
+import docker
+
+from topologies.docker.engine.docker_client import docker_client, use_no_certificates
 from topologies.docker.engine.engine_affinity import follow_stacks
-from topologies.errors import ExitCode
+from topologies.errors import ExitCode, Unreachable
 from topologies.provision.lifecycle.bring_up import take_over_settings, with_spec_file
 from topologies.provision.lifecycle.program_stacks import created_in_state
-from topologies.provision.lifecycle.recovery import parse_state
+from topologies.provision.lifecycle.recovery import open_engines, parse_state
+from topologies.provision.lifecycle.unknown_objects import describe_unknown, find_unknown, require_no_duplicates
 from topologies.provision.lifecycle.update_hosts import leave_out_silent_hosts
 from topologies.provision.lifecycle.update_progress import run_update, run_with_pulumi_output
 from topologies.remedies import by_hand
@@ -19,7 +22,7 @@ from topologies.stack.absent_hosts import absent_hosts
 from topologies.stack.lock import UPDATE
 from topologies.stack.program_project import ProgramProject, overrides_key
 from topologies.stack.spec_project import PREVIEW_VARIABLE, SpecStack
-from topologies.stack.stack import Changes
+from topologies.stack.stack import Changes, Stack
 from topologies.stack.stack_config import PROJECT
 
 AGAIN = by_hand("run the same command again")
@@ -37,8 +40,10 @@ def preview(stack: SpecStack, options: Sequence[str], changes: Changes, file: Pa
             use_no_certificates()
         leave_out_silent_hosts(stack, spec)
         with _in_backend(stack, stack.spec_file(stack.settings(changes))):
-            excluded = parse_state(stack.home.export(), absent_hosts(stack.home)).options
-            arguments = ["preview", "--suppress-outputs", *excluded, *options]
+            state = parse_state(stack.home.export(), absent_hosts(stack.home))
+            with suppress(Unreachable):  # the program reports a host that does not answer
+                _show_unknown(open_engines(stack, state), stack)
+            arguments = ["preview", "--suppress-outputs", *state.options, *options]
             return _finish(run_update(stack.home, arguments, _report, AGAIN, _variables(changes)))
 
 
@@ -46,7 +51,8 @@ def preview_program(
     project: ProgramProject, options: Sequence[str], name: str | None, changes: Changes, accept_loss: bool
 ) -> int:
     """The same for a user's own program, with Pulumi's output."""
-    follow_stacks(created_in_state(project.home.export()).owners)
+    created = created_in_state(project.home.export())
+    follow_stacks(created.owners)
     is_named = changes or (name and accept_loss)
     stack = (project.by_full_name(name) if name and not project.outputs() else project.stack(name)) if is_named else None
     settings = {}
@@ -55,7 +61,24 @@ def preview_program(
         settings[overrides_key(stack.name)] = json.dumps(overrides)
     if accept_loss:
         project.home.variables[consent.VARIABLE] = stack.name if stack else consent.ALL_STACKS
+    engines = list(_answering(created.engines))
+    for deployed, owner in created.owners.items():
+        _show_unknown(engines, project.by_full_name(deployed), owner)
     return _finish(run_with_pulumi_output(project.home, ["preview", *options], AGAIN, _variables(settings)))
+
+
+def _answering(addresses: Sequence[str]) -> Iterator[docker.DockerClient]:
+    for address in addresses:
+        with suppress(Unreachable):  # the program reports it
+            yield docker_client(address)
+
+
+def _show_unknown(engines: Sequence[docker.DockerClient], stack: Stack, owner: str | None = None) -> None:
+    """Pulumi's preview knows only what is in its state."""
+    unknown = find_unknown(engines, stack, owner)
+    require_no_duplicates(stack, unknown)
+    for line in describe_unknown(unknown):
+        _report(line)
 
 
 @contextmanager

@@ -1,26 +1,20 @@
-"""Cleans up after a killed Pulumi, so that the next `up` or `down` can run.
-
-It removes Docker objects by their labels alone, and never a data volume. It respects the lock of a running Pulumi.
-"""
+"""Cleans up after a killed Pulumi, so that the next `up` or `down` can run. It respects the lock of a running Pulumi."""
 
 import contextlib
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
-from typing import Any, Literal
+from typing import Any
 
 import docker
-from docker.errors import APIError, NotFound
 
 from topologies.docker.containers import owned_objects
 from topologies.docker.engine.agent_engine import agent_elsewhere, this_engine
 from topologies.docker.engine.docker_client import docker_client
-from topologies.docker.network.remove_network import remove_network
 from topologies.docker.volumes.copy_to_volume import VOLUME_WRITER
 from topologies.docker.volumes.volume_files import VOLUME_READER
 from topologies.errors import CheckFailed, ExitCode, InvalidInput, Unreachable
-from topologies.plan.nodes import LABEL_PREFIX, TEMPORARY_REPLICA
-from topologies.provision.lifecycle.deployed_objects import DeployedObject, deployed_objects
+from topologies.provision.lifecycle.deployed_objects import CONTAINER_TYPE, DeployedObject, deployed_objects
+from topologies.provision.lifecycle.unknown_objects import clear_unknown, labels_of
 from topologies.provision.lifecycle.update_progress import run_update
 from topologies.provision.preflight.parameter_trial import PARAMETER_TRIAL
 from topologies.remedies import Remedy, by_hand
@@ -35,13 +29,10 @@ from topologies.stack.absent_hosts import (
     provider_of,
     resources_on,
 )
-from topologies.stack.consent import has_consent
 from topologies.stack.pulumi_cli.processes import end_orphaned_plugins
 from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.stack.stack import Stack
 
-SHARD_LABEL = f"{LABEL_PREFIX}.shard"
-CONTAINER_TYPE = "docker:index/container:Container"
 VOLUME_TYPE = "docker:index/volume:Volume"
 PROVIDER_TYPE = "pulumi:providers:docker"
 CREDENTIALS_TYPE = "pulumi-python:dynamic/redis:Credentials"
@@ -111,55 +102,40 @@ def parse_state(exported: Mapping[str, Any], absent_hosts: Collection[str] = (),
     return StackState(pending, ids, running, engines, absent, next(filter(None, noted), {}), volumes, objects, publishes)
 
 
-@dataclass(frozen=True)
-class StackObject:
-    """A container or network that carries the labels of the stack and its owner.
+def recover(stack: Stack, yes: bool = False) -> StackState:
+    """Do all repairs that an update needs, on all hosts that answer; returns the state that it starts from.
 
-    `status` is that of a container ("running", "paused", …), `shard` that of a data node, 0 for everything else.
+    Raises what `finish_interrupted` and `clear_unknown` raise.
     """
-
-    kind: Literal["container", "network"]
-    id: str
-    name: str
-    status: str = ""
-    shard: int = 0
+    is_certain = finish_interrupted(stack)
+    clear_unknown(open_engines(stack, _current_state(stack)), stack, is_certain=is_certain, yes=yes)
+    return _current_state(stack)
 
 
-def unknown_objects(found: Iterable[StackObject], state: StackState) -> tuple[StackObject, ...]:
-    """Objects that are not in the state; containers before the networks that they use."""
-    unknown = (one for one in found if one.id not in state.ids)
-    return tuple(sorted(unknown, key=lambda one: (one.kind != "container", one.name)))
+def _current_state(stack: Stack) -> StackState:
+    return parse_state(stack.home.state, absent_hosts(stack.home), stack.resource_prefix)
 
 
-def only_copies(found: Collection[StackObject], state: StackState) -> tuple[StackObject, ...]:
-    """Data nodes that are not in the state, and may have data in memory that no node in the state has."""
-    running = [one for one in found if one.shard and one.status in ("running", "paused")]
-    served = {one.shard for one in running if one.id in state.ids}
-    return tuple(one for one in running if one.id not in state.ids and one.shard not in served)
+def finish_interrupted(stack: Stack) -> bool:
+    """Clear the locks, processes, pending operations and helpers of a killed run.
 
-
-def recover(stack: Stack, keeps_data: bool = True) -> StackState:
-    """Do all repairs, on all hosts that answer; returns the state that the next command starts from.
+    Returns whether it is certain that no other Pulumi runs: in a remote backend, only a refresh shows that.
 
     Raises Busy when another process changes the stack, Unreachable for a wrong passphrase or an unknown stack, and when the
-    backup agent is on another machine: Pulumi would take it for gone. Raises CheckFailed when data would be lost, if it
-    `keeps_data`.
+    backup agent is on another machine: Pulumi would take it for gone.
     """
     home, prefix = stack.home, stack.resource_prefix
     home.release_stale_locks(stack.name)
     end_orphaned_plugins(home.workspace.folder)
-    before = parse_state(home.state, absent_hosts(home), prefix)
+    before = _current_state(stack)
     present = this_engine() if before.agent_engine else None
     if reason := agent_elsewhere(stack.name, before.agent_engine, present, forgotten_hosts(home)):
         raise Unreachable(reason)
     state = finish_pending(home, before, prefix)
-    engines = open_engines(stack, state)
-    for client in engines:
+    for client in open_engines(stack, state):
         for purpose in (VOLUME_READER, VOLUME_WRITER, PARAMETER_TRIAL):
             owned_objects.remove_abandoned(client, purpose, stack.name)
-    certain = bool(before.pending) or home.workspace.backend_folder is not None
-    remove_unknown(engines, stack, state, certain, keeps_data)
-    return state
+    return bool(before.pending) or home.workspace.backend_folder is not None
 
 
 def require_same_machines(stack: Stack, state: StackState, hosts: Mapping[str, HostSpec]) -> None:
@@ -209,108 +185,8 @@ def refresh(home: PulumiStack, options: Sequence[str]) -> None:
         raise KeyboardInterrupt
 
 
-def labels_of(stack: Stack, owner: str | None = None) -> dict[str, list[str]]:
-    """Docker's filter for the objects of this stack in this backend, or of another `owner`."""
-    return {"label": [f"{LABEL_PREFIX}.stack={stack}", f"{LABEL_PREFIX}.owner={owner or stack.owner}"]}
-
-
 def volumes_of(clients: Iterable[docker.DockerClient], stack: Stack, owner: str | None = None) -> tuple[str, ...]:
     """Names of the stack's volumes on these engines."""
     wanted = labels_of(stack, owner)
     found = (volume for client in clients for volume in client.api.volumes(filters=wanted).get("Volumes") or ())
     return tuple(sorted({volume["Name"] for volume in found}))
-
-
-def _objects_of(client: docker.DockerClient, stack: Stack, owner: str | None) -> tuple[StackObject, ...]:
-    """Containers and networks of the stack.
-
-    Without temporary replicas: they are never in the state, may hold a shard's only copy, and leave with the next `up`.
-    """
-    containers = client.api.containers(all=True, filters=labels_of(stack, owner))
-    networks = client.api.networks(filters=labels_of(stack, owner))
-    return (
-        *(
-            StackObject("container", one["Id"], one["Names"][0].lstrip("/"), one["State"], int(labels.get(SHARD_LABEL, 0)))
-            for one in containers
-            if TEMPORARY_REPLICA not in (labels := one.get("Labels") or {})
-        ),
-        *(StackObject("network", one["Id"], one["Name"]) for one in networks),
-    )
-
-
-def remove_unknown(
-    engines: Iterable[docker.DockerClient],
-    stack: Stack,
-    state: StackState,
-    certain: bool,
-    keeps_data: bool,
-    owner: str | None = None,
-) -> None:
-    """Remove the stack's containers and networks that are not in its state.
-
-    They are only reported unless it is `certain` that no other Pulumi is creating them: a remote backend's locks are not visible
-    here. With `keeps_data`, raises CheckFailed before removing any if a node has unsaved data.
-    """
-    found = {one: client for client in engines for one in _objects_of(client, stack, owner)}
-    unknown = unknown_objects(found, state)
-    if not unknown:
-        return
-    if keeps_data and not _accepts_loss(stack):
-        _require_files(stack, {one: found[one] for one in only_copies(found, state)})
-    names = ", ".join(f"{one.kind} {one.name}" for one in unknown)
-    if not certain:
-        print(
-            f"recover: not in the state of stack {stack}: {names}; if no other Pulumi is creating them, remove them with docker"
-        )
-        return
-    print(f"recover: removing what is not in the state of stack {stack}: {names}; data volumes stay", flush=True)
-    for one in unknown:
-        _remove(found[one], one)
-
-
-def _accepts_loss(stack: Stack) -> bool:
-    try:
-        return has_consent(stack.name, stack.home.variables) or stack.spec().change.accept_loss
-    except (InvalidInput, Unreachable):  # no spec, or a program's stack that never came up
-        return False
-
-
-def _require_files(stack: Stack, nodes: Mapping[StackObject, docker.DockerClient]) -> None:
-    with ThreadPoolExecutor() as pool:
-        losses = [f"{node.name} {loss}" for node, loss in zip(nodes, pool.map(_loss, nodes.values(), nodes), strict=True) if loss]
-    if losses:
-        raise CheckFailed(
-            f"Pulumi's state does not know running nodes of stack {stack}, and data would be lost with them: "
-            f"{'; '.join(losses)}. Nothing was removed. Bring the state back",
-            Remedy.UP_WITH_LOSS(stack, when="if it is lost"),
-        )
-
-
-def _loss(client: docker.DockerClient, node: StackObject) -> str | None:
-    from topologies.operations.converge.data_files import loss_without_state  # noqa: PLC0415 - slow, and rarely needed
-
-    if node.status == "paused":
-        return "is paused (docker unpause)"
-    try:
-        return loss_without_state(client.containers.get(node.id))
-    except NotFound:
-        return None
-    except APIError as error:
-        return f"cannot be asked: {error.explanation or error}"
-
-
-def _remove(client: docker.DockerClient, found: StackObject) -> None:
-    try:
-        if found.kind == "network":
-            remove_network(client, found.id)
-            return
-        container = client.containers.get(found.id)
-        if container.status == "running":
-            container.stop()  # with the container's own time limit: a server may have data to write
-        container.remove(force=True, v=False)
-    except NotFound:
-        return
-    except APIError as error:
-        raise Unreachable(
-            f"the {found.kind} {found.name} was left by an interrupted run and cannot be removed: {error.explanation or error}"
-        ) from None

@@ -31,12 +31,18 @@ from topologies.provision.lifecycle.program_stacks import created_by_program
 from topologies.provision.lifecycle.recovery import (
     CREDENTIALS_TYPE,
     StackState,
-    labels_of,
+    finish_interrupted,
     open_engines,
     parse_state,
-    recover,
-    remove_unknown,
     volumes_of,
+)
+from topologies.provision.lifecycle.unknown_objects import (
+    StackObject,
+    import_unknown,
+    labels_of,
+    objects_of,
+    remove_leftovers,
+    require_files,
 )
 from topologies.provision.lifecycle.unlabelled_volumes import require_none_left, unlabelled_volumes
 from topologies.provision.lifecycle.update_progress import run_update, run_with_pulumi_output
@@ -91,7 +97,7 @@ def take_down(stack: SpecStack, data: Data, options: Sequence[str] = (), dry_run
                 require_complete_source(stack.name)
             _report(f"the backend has no stack {stack}")
             # A stack that was removed from the backend alone has left its containers and network.
-            remove_unknown(engines, stack, StackState(), certain=True, keeps_data=data == "keep")
+            _remove(stack, objects_of(engines, stack), data, is_certain=True)
         if not is_preview:
             _handle_volumes(engines, stack, data, Remedy.DELETE_DATA(stack))
             if data == "delete":
@@ -116,13 +122,16 @@ def _require_no_forwarder(engines: Sequence[docker.DockerClient], stack: str) ->
 
 def _destroy_stack(stack: SpecStack, engines: Sequence[docker.DockerClient], data: Data, options: Sequence[str]) -> int:
     home = stack.home
-    if not recover(stack, keeps_data=data == "keep").engines:
+    is_certain = finish_interrupted(stack)
+    if not parse_state(home.export(), absent_hosts(home)).engines:
         use_no_certificates()
     before = {name for name in volumes_of(engines, stack) if not name.endswith(CONFIG_VOLUME_END)}
     require_complete_source(stack.name)
     if data == "keep":
         _require_files(stack, Remedy.DELETE_DATA(stack))
         kept.keep(home)  # the destroy does that too, but not for a state of an earlier release
+    if PREVIEW_ONLY not in options:
+        _remove(stack, import_unknown(engines, stack).leftovers, data, is_certain)
     again = Remedy.DELETE_DATA(stack) if data == "delete" else Remedy.DOWN(stack)
     code = _destroy(partial(run_update, home, ["destroy", "--yes", *options], _report, again), home, engines, {stack: None})
     if code == ExitCode.INTERRUPTED:
@@ -130,6 +139,13 @@ def _destroy_stack(stack: SpecStack, engines: Sequence[docker.DockerClient], dat
     elif data == "keep" and (gone := sorted(before - {*volumes_of(engines, stack)})):
         _report(f"deleted the volumes {', '.join(gone)}, because data.on_destroy is delete")
     return code
+
+
+def _remove(stack: Stack, leftovers: Sequence[StackObject], data: Data, is_certain: bool) -> None:
+    """Remove what Pulumi does not know, and would therefore leave running."""
+    if data == "keep":
+        require_files(stack, leftovers)
+    remove_leftovers(stack, leftovers, is_certain)
 
 
 def _confirm(
@@ -207,6 +223,10 @@ def _destroy_program(
             _require_files(stack, delete)
     if data == "keep":
         kept.keep(home)
+    if PREVIEW_ONLY not in options:
+        is_certain = home.workspace.backend_folder is not None
+        for stack, owner in owners.items():
+            _remove(stack, import_unknown(engines, stack, owner).leftovers, data, is_certain)
     code = _destroy(partial(run_with_pulumi_output, home, ["destroy", "--yes", *options], again), home, engines, owners)
     if code != ExitCode.OK or PREVIEW_ONLY in options:
         return code

@@ -5,7 +5,8 @@ from collections.abc import Sequence
 from topologies.docker.engine.docker_client import clients_or_errors, docker_client
 from topologies.docker.swarm.membership import await_leader, rejoining, removed_hosts
 from topologies.errors import CheckFailed, ExitCode, Unreachable
-from topologies.provision.lifecycle.recovery import StackState, remove_unknown
+from topologies.provision.lifecycle.recovery import StackState
+from topologies.provision.lifecycle.unknown_objects import objects_of, remove_leftovers
 from topologies.remedies import Remedy
 from topologies.spec.fields.stack import Spec
 from topologies.spec.majority_after_loss import survives_loss
@@ -39,7 +40,8 @@ def clean_newcomers(stack: Stack, spec: Spec, state: StackState) -> None:
     known = {*state.engines, *absent_hosts(stack.home)}
     names = [name for name in spec.hosts if name not in known] if state.engines else []
     engines = {name: docker_client(spec.hosts[name].docker) for name in names}
-    remove_unknown(engines.values(), stack, state, certain=True, keeps_data=False)  # other nodes took over its shards
+    leftovers = [found for found in objects_of(engines.values(), stack) if found.id not in state.ids]
+    remove_leftovers(stack, leftovers)  # other nodes took over its shards
     for name, client in engines.items():
         if not spec.hosts[name].drained:
             from topologies.provision.lifecycle.old_copies import require_no_old_copies  # noqa: PLC0415

@@ -10,6 +10,7 @@ from topologies.plan.certificates import certified_names
 from topologies.plan.nodes import Plan
 from topologies.provision.preflight import parameter_trial
 from topologies.provision.preflight.existing_nodes import own_containers
+from topologies.provision.preflight.imported_nodes import nodes_with_other_storage
 from topologies.provision.preflight.survey import Clients
 from topologies.provision.preflight.update import Update, refuse
 from topologies.remedies import Remedy, advised
@@ -26,6 +27,7 @@ def check_with_servers(update: Update, clients: Clients) -> None:
         from topologies.operations.converge.standby_links import require_source  # noqa: PLC0415
 
         require_source(plan.stack, plan.spec)
+    _require_own_volumes(update)
     if update.affects_data or update.has_kept_data or update.lowers_memory:
         _require_fitting_data(update, clients, client)
     needs_trial = update.replaced or parameter_trial.is_due(plan, update.existing)
@@ -48,6 +50,17 @@ def _require_valid_authority(plan: Plan) -> None:
     if folder := ca_folder(plan.spec):
         for warning in read_ca_folder(folder, certified_names(plan)).warnings:
             pulumi.log.warn(warning)
+
+
+def _require_own_volumes(update: Update) -> None:
+    """Raises PlanRefused when a new container would bring back older files, and no replica has the current data."""
+    plan = update.plan
+    if plan.spec.replica_count or plan.spec.change.accept_loss or has_consent(plan.stack):
+        return
+    if names := list(nodes_with_other_storage(update.hosts, plan)):
+        reason = f"{', '.join(names)} was re-created without its data volume, so a new container would start with older data"
+        save = Remedy.CREATE_BACKUP(plan.stack, when="to save the current data", then="`restore` after the update")
+        refuse(plan.stack, advised(reason, save, Remedy.UP_WITH_LOSS(plan.stack, when="to update all the same")))
 
 
 def _require_fitting_data(update: Update, clients: Clients, client: docker.DockerClient) -> None:

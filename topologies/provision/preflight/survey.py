@@ -3,6 +3,7 @@
 import dataclasses
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
+from functools import cached_property
 
 import docker
 import pulumi
@@ -22,6 +23,7 @@ from topologies.plan.placement import place_nodes
 from topologies.provision.preflight.address_allocation import allocate, with_planned
 from topologies.provision.preflight.data_folder import require_data_folder, require_mounted
 from topologies.provision.preflight.existing_nodes import own_containers, renamed_nodes
+from topologies.provision.preflight.imported_nodes import RecordedObjects, with_edited_nodes
 from topologies.provision.preflight.node_places import Placement, missing_hosts, placement, present_places, running_places
 from topologies.provision.preflight.update import Update, refuse
 from topologies.provision.resources.stack_images import with_image_ids
@@ -47,6 +49,10 @@ class Instance:
     resource_prefix: str = ""
     others: tuple[Plan, ...] = ()
     resources: Sequence[Resource] = ()
+
+    @cached_property
+    def recorded(self) -> RecordedObjects:
+        return RecordedObjects.of(self.resources, self.stack)
 
 
 def read_hosts(spec: Spec, instance: Instance, clients: Clients) -> tuple[EngineState, ...]:
@@ -78,6 +84,7 @@ def survey(spec: Spec, instance: Instance, clients: Clients, hosts: Sequence[Eng
     refuse(plan.stack, *renamed_nodes(plan, joined(hosts)))
 
     hosts = [_with_inspections(clients[host.docker_host], host, plan) for host in hosts]
+    hosts = [with_edited_nodes(host, plan, instance.recorded) for host in hosts]
     hosts = [_with_declared_ports(host, plan.on_host(host.docker_host)) for host in hosts]
     if agent_host:
         agent_host = _with_inspections(_own_client(), agent_host, plan)
