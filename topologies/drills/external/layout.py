@@ -66,12 +66,24 @@ def connect(address: Address, server: Server, timeouts: Timeouts, *, login: Logi
     )
 
 
-def read_info(client: Any) -> dict[str, Any]:
-    """The fields of INFO; none if the login or a proxy does not allow it."""
+def read_infos(client: Any) -> list[dict[str, Any]]:
+    """The fields of INFO, once for each server that answers through this client; none if the login or a proxy forbids it.
+
+    Envoy 1.36 returns an array with the reply of each of its servers. Later versions merge them into one.
+    """
+    parse = client.response_callbacks["INFO"]
     try:
-        return dict(client.info())
+        reply = client.execute_command(b"INFO")  # redis-py parses no reply to a command that is named in bytes
     except redis.ResponseError:
-        return {}
+        return []
+    texts = reply if isinstance(reply, list) else [reply]
+    return [parse(text) for text in texts if isinstance(text, str)]
+
+
+def read_info(client: Any) -> dict[str, Any]:
+    """The fields of INFO, if exactly one server shows them."""
+    infos = read_infos(client)
+    return infos[0] if len(infos) == 1 else {}
 
 
 def discover(address: Address) -> Layout:
@@ -125,12 +137,17 @@ def _entry_login(address: Address) -> Login:
 
 
 def _mode(client: Any) -> str:
+    """A cluster is what shows its slots. Envoy calls itself one in INFO, but its clients treat it as a single server."""
     info = read_info(client)
-    if mode := info.get("redis_mode") or info.get("server_mode"):
-        return str(mode)
-    with suppress(redis.ResponseError):
-        if client.execute_command("CLUSTER", "SLOTS"):
+    claimed = info.get("redis_mode") or info.get("server_mode")
+    if claimed in ("standalone", "sentinel"):
+        return str(claimed)
+    try:
+        if client.execute_command("CLUSTER", "SLOTS") or claimed == "cluster":
             return "cluster"
+    except redis.ResponseError as error:
+        if claimed == "cluster" and isinstance(error, redis.exceptions.NoPermissionError):
+            raise
     with suppress(redis.ResponseError):
         client.sentinel_masters()
         return "sentinel"

@@ -13,12 +13,13 @@ from topologies.errors import NotOurs
 def discover_with(monkeypatch, run_ids):
     """The primary is the process `new`, and the sentinel names each of `run_ids` in turn."""
     sentinel, primary = MagicMock(), MagicMock()
-    sentinel.__enter__().info.return_value = {"redis_mode": "sentinel"}
+    sentinel.__enter__().fields = {"redis_mode": "sentinel"}
     sentinel.__enter__().sentinel_masters.side_effect = [
         {"main": {"ip": "10.0.0.1", "port": 6379, "runid": run}} for run in run_ids
     ]
-    primary.__enter__().info.return_value = {"run_id": "new"}
+    primary.__enter__().fields = {"run_id": "new"}
     monkeypatch.setattr(layout, "connect", lambda _address, server, *_, **__: sentinel if server[1] == 26379 else primary)
+    monkeypatch.setattr(layout, "read_infos", lambda client: [client.fields])
     monkeypatch.setattr("topologies.util.waiting.time", FakeClock())
     return layout.discover(Address(host="10.0.0.9", port=26379))
 
