@@ -28,7 +28,7 @@ from outcome import Result, Row, as_data, parse, rows
 from rich.console import Console
 from rich.table import Table
 
-from topologies import InvalidInput, ToolkitError, Unreachable, open_stack
+from topologies import ToolkitError, Unreachable, open_stack
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
@@ -145,7 +145,8 @@ def main(
     with results.open() as lines:
         seen: list[Result] = parse(lines)
     if not (windows := drilled.fault_windows()):
-        raise InvalidInput(f"the drill in {directory} ended before it healed its fault; its report says why")
+        print(f"the drill ended before it healed its fault; its report in {directory} says why", file=sys.stderr)
+        raise typer.Exit(drilled.exit_code)
     found = rows(seen, *windows[0])
     (directory / "http.json").write_text(json.dumps(as_data(found), indent=2) + "\n")
     if as_json:
