@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Annotated, Any, Literal
 
-from pydantic import BaseModel, ConfigDict, Field, ValidationError
+from pydantic import BaseModel, ConfigDict, Field, ValidationError, ValidationInfo, field_validator
 from pydantic_core import ErrorDetails
 
 from topologies.drills.definition import Drill, find
@@ -16,8 +16,9 @@ from topologies.drills.limits import Limits
 from topologies.errors import InvalidInput
 from topologies.remedies import guide
 from topologies.spec.failover_time import FaultKind
-from topologies.spec.field_paths import near
+from topologies.spec.field_paths import near, takes
 from topologies.spec.problems import show
+from topologies.spec.spellings import as_number
 from topologies.spec.yaml_reader import EXTENSION, YamlDocument, read_yaml
 from topologies.stack.inventory import Topology
 from topologies.util.user_files import read_user_text
@@ -71,6 +72,14 @@ USES: Mapping[FaultName, _Use] = {
 
 class _Section(BaseModel):
     model_config = ConfigDict(frozen=True, extra="forbid", strict=True)
+
+    @field_validator("*", mode="before")
+    @classmethod
+    def _read_numbers_as_in_a_spec(cls, value: object, info: ValidationInfo) -> object:
+        field = str(info.field_name)
+        if not takes(cls.model_fields[field], int, float):
+            return value
+        return as_number(value, "seconds" if field.endswith("_seconds") else None)
 
 
 class FileFault(_Section):

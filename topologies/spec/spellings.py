@@ -91,10 +91,10 @@ def _scalar(value: Any, field: str, info: FieldInfo) -> Any:
         return _SWITCHED_CHOICES[field].get(flag, value)
     if field.startswith("rotation.") and isinstance(value, str):
         return short_form(value)
-    return _number(value, time_unit(field)) if takes(info, int, float) else value
+    return as_number(value, time_unit(field)) if takes(info, int, float) else value
 
 
-def _number(value: Any, unit: str | None = None) -> Any:
+def as_number(value: Any, unit: str | None = None) -> Any:
     """A number in quotes, a whole number with decimals, or a duration, as a plain number of `unit`."""
     if isinstance(value, float) and value.is_integer():
         return int(value)
@@ -117,7 +117,7 @@ def _save_points(value: Any) -> Any:
         return value
     points = (point.split() if isinstance(point, str) else point for point in value)
     return [
-        [_number(point[0], "seconds"), _number(point[1])] if isinstance(point, list) and len(point) == 2 else point
+        [as_number(point[0], "seconds"), as_number(point[1])] if isinstance(point, list) and len(point) == 2 else point
         for point in points
     ]
 

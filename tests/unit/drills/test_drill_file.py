@@ -8,6 +8,7 @@ import yaml
 
 from tests.unit.observations import inventory_of
 from topologies.drills.drill_file import USES, FaultName, drill_named, json_schema
+from topologies.drills.limits import Limits
 from topologies.drills.load.load_plan import Load
 from topologies.drills.runner import DrillRequest, criteria_of
 from topologies.errors import InvalidInput, UsageError
@@ -53,7 +54,10 @@ def test_only_the_limits_of_the_file_are_objectives(read, tmp_path):
         ("fault:\n  do: crash\n  kilobits: 64\n", "line 3: fault.kilobits "),
         ("fault:\n  do: isolate\n  clients_inside: true\n", "line 3: fault.clients_inside "),
         ("fault: {do: crash}\n\nhold_secnds: 3\n", "line 3: hold_secnds "),
-        ("fault: {do: crash}\nhold_seconds: 3s\n", "line 2: hold_seconds "),
+        ("fault: {do: crash}\nhold_seconds: soon\n", "line 2: hold_seconds "),
+        ("fault: {do: slow-link, kilobits: 64s}\n", "line 1: fault.kilobits "),
+        ("fault: {do: flapping, times: '2.5'}\n", "line 1: fault.times "),
+        ("fault: {do: crash}\nmax_loss_seconds: '-1'\n", "line 2: max_loss_seconds "),
         ("fault: {do: crash}\nmax_loss_seconds: -1\n", "line 2: max_loss_seconds "),
         ("fault: {do: crash}\nmax_loss_seconds: .nan\n", "line 2: max_loss_seconds "),
         ("fault: {do: crash}\nmax_loss_seconds: true\n", "line 2: max_loss_seconds "),
@@ -66,6 +70,13 @@ def test_a_mistake_is_named_with_its_line(read, text, start):
         read(text)
     (problem,) = refusal.value.problems
     assert problem.startswith(start)
+
+
+def test_numbers_may_be_quoted_and_times_may_have_a_unit_as_in_a_spec(read):
+    drill = read("title: '7'\nfault: {do: slow-link, kilobits: '64'}\nhold_seconds: 2m\nmax_loss_seconds: '0'")
+    assert (drill.title, drill.fault.kilobits, drill.hold_seconds) == ("7", 64, 120)
+    assert drill.limits == Limits(max_downtime_seconds=None, max_loss_seconds=0)
+    assert read("fault: {do: packet-loss, share: '0.25'}").fault.share == 0.25
 
 
 @pytest.mark.parametrize("text", ["", "- crash", "fault: {do: crash"])
