@@ -1,8 +1,12 @@
 """Processes and their rights"""
 
+from collections.abc import Callable
+
+from topologies.checks.verify import HINT
 from topologies.verify.subject import Subject
 
 NONE = 0
+SECCOMP_FILTER = "2"
 
 
 def test_process_1_is_an_init_that_reaps_and_passes_signals_on(node: Subject) -> None:
@@ -40,10 +44,16 @@ def test_no_process_can_gain_privileges(node: Subject) -> None:
     assert {process.status["NoNewPrivs"] for process in node.processes} == {"1"}
 
 
-def test_a_system_call_filter_is_in_force_as_far_as_the_engine_has_one(node: Subject) -> None:
-    has_one = any("seccomp" in option for option in node.engine.info().get("SecurityOptions") or ())
-    wanted = "2" if has_one else "0"
-    assert node.server.status["Seccomp"] == wanted
+def test_a_system_call_filter_is_in_force_as_far_as_the_engine_has_one(
+    node: Subject, record_property: Callable[[str, object], None]
+) -> None:
+    options = node.engine.info().get("SecurityOptions") or ()
+    engine_has_one = any("name=seccomp" in option and "profile=unconfined" not in option for option in options)
+    is_filtered = node.server.status["Seccomp"] == SECCOMP_FILTER
+    if engine_has_one:
+        assert is_filtered, f"{node.name} runs without the engine's seccomp filter"
+    elif not is_filtered:
+        record_property(HINT, "the Docker engine applies no seccomp filter, so its containers may make any system call")
 
 
 def test_the_server_may_open_as_many_files_as_declared(node: Subject) -> None:
