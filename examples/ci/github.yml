@@ -10,6 +10,8 @@ jobs:
   verify:
     runs-on: ubuntu-latest
     timeout-minutes: 20
+    env:
+      REDIS_TOPOLOGIES_STRICT: "1"
     steps:
       - uses: actions/checkout@v6
       - uses: OWNER/redis-topologies@main

@@ -10,6 +10,7 @@ redis-topology:
     DOCKER_CERT_PATH: /certs/client
     DOCKER_TLS_VERIFY: "1"
     REDIS_TOPOLOGIES_IMAGE_CACHE: .cache/images
+    REDIS_TOPOLOGIES_STRICT: "1"
   cache:
     key: redis-topologies
     paths: [.cache/images]

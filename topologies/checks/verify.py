@@ -4,7 +4,7 @@ import inspect
 import os
 import subprocess
 import time
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Literal
@@ -165,9 +165,10 @@ def check_stack(access: Access, connection: Mapping[str, Any]) -> Verification:
     return Verification(access.inventory, tuple(collector.checks), hints, time.monotonic() - started)
 
 
-def write_junit(verification: Verification, name: str, folder: Path) -> None:
-    """Write junit.xml for the stack `name`. Raises InvalidInput."""
-    cases = [
+def write_junit(verification: Verification, name: str, folder: Path, remarks: Sequence[junit.Case] = ()) -> None:
+    """Write junit.xml for the stack `name`, with `remarks` ahead of the checks. Raises InvalidInput."""
+    cases = list(remarks)
+    cases += [
         junit.Case(f"verify.{name}.{check.group}", check.name, check.seconds, JUNIT_PROBLEMS.get(check.result), check.reason)
         for check in verification.checks
     ]

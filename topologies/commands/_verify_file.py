@@ -1,5 +1,6 @@
 """`verify FILE`: a throwaway stack of that spec, its checks and its drills, with one folder of reports and one exit code."""
 
+import os
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -9,9 +10,10 @@ from typing import Any
 
 from topologies.checks.verify import Verification, check_stack, write_junit
 from topologies.commands._command import make_console
-from topologies.commands._spec_file import name_of_file
+from topologies.commands._spec_file import base_of, name_of_file
 from topologies.commands.drill import new_seed
-from topologies.drills.definition import Drill, find
+from topologies.drills.definition import Drill
+from topologies.drills.drill_file import drill_named
 from topologies.drills.report import junit as drill_junit
 from topologies.drills.report.files import create_folder
 from topologies.drills.run_drills import DrillResult, run_unlocked, worst_exit_code
@@ -19,21 +21,25 @@ from topologies.drills.runner import DrillRequest
 from topologies.drills.steady_state import STEADY_SECONDS
 from topologies.errors import ExitCode, InvalidInput, ToolkitError, UsageError
 from topologies.remedies import by_hand
+from topologies.spec.problems import STRICT
 from topologies.stack.inventory import Access
-from topologies.testing.specs import read_for_sandbox
 from topologies.testing.start import remove_abandoned_sandboxes
 from topologies.throwaway.isolation import left_out
+from topologies.throwaway.spec_file import SpecFile, read_spec_file
 from topologies.throwaway.stack import throwaway_stack
 from topologies.util import junit
 
 CHECKS = "verify"
 """The folder of the checks' report, beside those of the drills."""
+WHY_LEFT_OUT = "because a throwaway stack must not touch production"
 
 
 @dataclass(frozen=True)
 class FileResult:
     verification: Verification
     left_out: Sequence[str]
+    warnings: Sequence[str]
+    fitted: Sequence[str]
     drills: list[DrillResult] = field(default_factory=list)
 
     @property
@@ -49,27 +55,55 @@ def report_name(file: Path) -> str:
 def verify_file(file: Path, overrides: Mapping[str, str], drill_names: Sequence[str], folder: Path) -> FileResult:
     """Raises ToolkitError if there can be no stack, after writing that into the report."""
     name = report_name(file)
-    drills = [find(drill) for drill in dict.fromkeys(drill_names)]
-    for part in (CHECKS, *drill_names):
-        create_folder(folder / part)
-        (folder / part / junit.FILE).unlink(missing_ok=True)  # a runner may keep the folder of an earlier job
+    _clear(folder / CHECKS)
     with _reporting_errors(name, CHECKS, folder):
-        spec, warnings = read_for_sandbox(file, overrides)
+        drills = _drills_named(drill_names)
         for drill in drills:
-            _require_fit(drill, spec)
+            _clear(folder / drill.name)
+        spec = read_spec_file(file, overrides, base_of(file))
+        warnings = [warning.located for warning in spec.warnings]
+        if warnings and os.environ.get(STRICT):
+            raise InvalidInput(f"{STRICT} is set, and {file} has warnings:", tuple(warnings))
+        for drill in drills:
+            _require_fit(drill, spec.data)
         for warning in warnings:
-            _say(f"{file}: warning: {warning.located}")
-        if omitted := left_out(spec):
-            _say(f"not verified, because a throwaway stack must not touch what they name: {', '.join(omitted)}")
+            _say(f"{file}: warning: {warning}")
+        if omitted := left_out(spec.data):
+            _say(f"not verified, {WHY_LEFT_OUT}: {', '.join(omitted)}")
         remove_abandoned_sandboxes()
-        with throwaway_stack(spec, progress=_say) as stack:
-            result = FileResult(check_stack(stack.access, stack.connection), omitted)
-            write_junit(result.verification, name, folder / CHECKS)
+        for sentence in spec.fitted:
+            _say(f"not verified as declared: {sentence}")
+        with throwaway_stack(spec.data, progress=_say) as stack:
+            result = FileResult(check_stack(stack.access, stack.connection), omitted, warnings, spec.fitted)
+            write_junit(result.verification, name, folder / CHECKS, _remarks(name, spec))
             for drill in drills:
                 result.drills.append(_run_drill(stack.access, drill, name, folder))
                 if result.drills[-1].is_interrupted:
                     raise KeyboardInterrupt
     return result
+
+
+def _clear(folder: Path) -> None:
+    create_folder(folder)
+    (folder / junit.FILE).unlink(missing_ok=True)  # a runner may keep the folder of an earlier job
+
+
+def _drills_named(names: Sequence[str]) -> list[Drill]:
+    """Raises UsageError if two reports would share a folder, and InvalidInput for a drill file."""
+    drills: dict[str, Drill] = {}
+    for name in names:
+        drill = drill_named(name)
+        if drill.name == CHECKS or drills.setdefault(drill.name, drill) != drill:
+            raise UsageError(f"the report of {name} would replace another one in the folder {drill.name}; rename the drill file")
+    return list(drills.values())
+
+
+def _remarks(name: str, spec: SpecFile) -> list[junit.Case]:
+    """Warnings, and all that the checks did not see, as skipped tests: JUnit has no other place that CI services show."""
+    remarks = [(f"warning: {warning}", warning.located) for warning in spec.warnings]
+    remarks += [(f"not verified: {path}", f"left out, {WHY_LEFT_OUT}") for path in left_out(spec.data)]
+    remarks += [(f"not verified as declared: {sentence}", sentence) for sentence in spec.fitted]
+    return [junit.Case(f"{CHECKS}.{name}.Spec", title, 0, "skipped", message) for title, message in remarks]
 
 
 def _require_fit(drill: Drill, spec: Mapping[str, Any]) -> None:

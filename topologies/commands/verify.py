@@ -1,7 +1,7 @@
 """Compares a stack with its spec: processes, limits, users, secrets, configuration, replication, clients.
 
 usage: redis-topologies verify --stack STACK [--report DIR] [--json]
-       redis-topologies verify FILE [--drill NAME]... [--set PATH=VALUE]... [--report DIR] [--json]
+       redis-topologies verify FILE [--drill NAME|FILE]... [--set PATH=VALUE]... [--report DIR] [--json]
 
 On a running stack it writes a few keys, removes them, and changes nothing else. Exit code 0 when everything is as declared, 10
 when a check failed, 20 when one could not run, 69 when the stack is not up.
@@ -84,7 +84,8 @@ def main(
     ] = None,
     stack: NameOption = None,
     drills: Annotated[
-        list[str] | None, typer.Option("--drill", metavar="NAME", help="With FILE: run this drill after the checks. Repeatable.")
+        list[str] | None,
+        typer.Option("--drill", metavar="NAME|FILE", help="With FILE: run this drill after the checks. Repeatable."),
     ] = None,
     settings: Annotated[
         list[str] | None, typer.Option("--set", metavar="PATH=VALUE", help="With FILE: override one of its fields. Repeatable.")
@@ -134,7 +135,13 @@ def _verify_file(file: Path, overrides: dict[str, str], drills: list[str], repor
         for done in result.drills
     ]
     if as_json:
-        more = {"left_out": result.left_out, "drills": summaries, "report": str(folder)}
+        more = {
+            "left_out": result.left_out,
+            "fitted": result.fitted,
+            "warnings": result.warnings,
+            "drills": summaries,
+            "report": str(folder),
+        }
         print_json(as_data(name, result.verification) | more)
         return result.exit_code
     console = make_console()

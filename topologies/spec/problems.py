@@ -11,6 +11,8 @@ NO_VALUE: Final = object()
 """Value of a finding about the field itself: it is missing, unknown, or a whole section."""
 HIDDEN: Final = "***"
 """Shown instead of a value that may be a secret."""
+STRICT = "REDIS_TOPOLOGIES_STRICT"
+"""The environment variable with which a warning refuses the spec."""
 LONGEST_VALUE = 60
 _PLAIN = re.compile(r"^[\w.:/@+-]+$")
 

@@ -8,10 +8,9 @@ from typing import Any, TypeGuard, get_args
 
 from topologies.spec.fields.stack import Spec, TopologyName
 from topologies.spec.load import parse_spec, read_text
-from topologies.spec.overrides import apply_overrides
-from topologies.spec.problems import SpecFinding, SpecFindings
+from topologies.spec.problems import SpecFindings
 from topologies.spec.spellings import standard_spelling
-from topologies.spec.yaml_reader import YamlDocument, read_yaml
+from topologies.spec.yaml_reader import read_yaml
 from topologies.throwaway.isolation import LEFT_OUT, THIS_MACHINE
 from topologies.util.byte_sizes import MIB
 
@@ -79,8 +78,7 @@ def _with_engine_section(fields: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _made_small(file: Path) -> dict[str, Any]:
-    given, _warnings = read_for_sandbox(file, {})
-    data = _without(given, *PRODUCTION_ONLY)
+    data = _without(_read(file), *PRODUCTION_ONLY)
     spec = Spec.model_validate(data)
     if spec.memory.maxmemory > LARGEST_MAXMEMORY:
         data |= {section: _without(data[section], *sizes) for section, sizes in SIZES.items() if section in data}
@@ -89,18 +87,13 @@ def _made_small(file: Path) -> dict[str, Any]:
     return data
 
 
-def read_for_sandbox(file: Path, overrides: Mapping[str, str]) -> tuple[dict[str, Any], tuple[SpecFinding, ...]]:
-    """Read and check a spec file, and return its fields and warnings. Raises InvalidInput.
-
-    Problems in LEFT_OUT are ignored: those sections may need production's files or secrets.
-    """
+def _read(file: Path) -> dict[str, Any]:
+    """Read and check a spec file. Problems in LEFT_OUT are ignored, because they do not concern an application's tests."""
     text = read_text(file)
-    findings = parse_spec(text, overrides, source=str(file)).findings
+    findings = parse_spec(text, source=str(file)).findings
     problems = tuple(found for found in findings.problems if found.path.partition(".")[0] not in LEFT_OUT)
     SpecFindings(problems).raise_if_invalid(str(file))
-    document = YamlDocument(standard_spelling(read_yaml(text, str(file)).data))
-    apply_overrides(document, overrides)
-    return dict(document.data), findings.warnings
+    return dict(standard_spelling(read_yaml(text, str(file)).data))
 
 
 def _without(data: Mapping[str, Any], *names: str) -> dict[str, Any]:

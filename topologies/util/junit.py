@@ -16,7 +16,7 @@ class Case:
     group: str
     name: str
     seconds: float
-    problem: Literal["failure", "error"] | None = None
+    problem: Literal["failure", "error", "skipped"] | None = None
     message: str = ""
 
 
@@ -27,6 +27,7 @@ def junit_xml(name: str, cases: Sequence[Case], seconds: float) -> str:
         tests=str(len(cases)),
         failures=str(sum(case.problem == "failure" for case in cases)),
         errors=str(sum(case.problem == "error" for case in cases)),
+        skipped=str(sum(case.problem == "skipped" for case in cases)),
         time=f"{seconds:.3f}",
     )
     for case in cases:

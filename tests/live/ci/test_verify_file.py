@@ -30,23 +30,34 @@ def verify(folder, spec, *drills):
 
 def problems_in(folder):
     suite = ElementTree.parse(folder / "junit.xml").getroot()  # noqa: S314 - our own file
-    return [problem.tag for case in suite for problem in case]
+    return [problem.tag for case in suite for problem in case if problem.tag != "skipped"]
+
+
+def skipped_in(folder):
+    """The names of the skipped tests, up to the field that they are about."""
+    suite = ElementTree.parse(folder / "junit.xml").getroot()  # noqa: S314 - our own file
+    return [case.get("name").partition(" is ")[0] for case in suite if case.find("skipped") is not None]
 
 
 @pytest.mark.parametrize(
-    ("spec", "drill"),
+    ("spec", "drill", "remarks"),
     [
-        ({"topology": "replication", "password_only_login": True, "backup": {"schedule": "0 3 * * *"}}, "switchover"),
-        ({"topology": "cluster", "shards": 4, "replicas": 0, "tls": "required"}, None),
+        (
+            {"topology": "replication", "password_only_login": True, "backup": {"schedule": "0 3 * * *"}},
+            "switchover",
+            ["not verified: backup"],
+        ),
+        ({"topology": "cluster", "shards": 4, "replicas": 0, "tls": "required"}, None, ["warning: replicas"]),
     ],
     ids=["replication", "cluster"],
 )
-def test_the_stack_is_that_of_the_spec(tmp_path, spec, drill):
+def test_the_stack_is_that_of_the_spec(tmp_path, spec, drill, remarks):
     result = json.loads(verify(tmp_path, spec, *filter(None, [drill])).ok().output)
     assert result["left_out"] == [section for section in spec if section == "backup"]
     assert [summary["result"] for summary in result["drills"]] == (["met"] if drill else [])
     assert ("node-4-1" in {check["subject"] for check in result["checks"]}) == ("shards" in spec)
     assert problems_in(tmp_path / "verify") == []
+    assert [name for name in skipped_in(tmp_path / "verify") if "objectives" not in name] == remarks  # of ANY_TIME
 
 
 def test_a_missed_objective_and_a_refused_drill_are_in_the_reports(tmp_path):
@@ -56,3 +67,11 @@ def test_a_missed_objective_and_a_refused_drill_are_in_the_reports(tmp_path):
     assert problems_in(tmp_path / "verify") == []
     assert "failure" in problems_in(tmp_path / "crash-restart")
     assert problems_in(tmp_path / "crash-endpoint") == ["failure"]
+
+
+def test_a_drill_file_is_judged_by_its_own_limit(tmp_path):
+    drill = tmp_path / "Short Hang.yaml"
+    drill.write_text("fault: {do: hang}\nhold_seconds: 3\nmax_downtime_seconds: 0.1")
+    done = verify(tmp_path, {"topology": "standalone"}, drill).failed(ExitCode.MISSED)
+    assert [(summary["drill"], summary["result"]) for summary in json.loads(done.output)["drills"]] == [("short-hang", "missed")]
+    assert "failure" in problems_in(tmp_path / "short-hang")
