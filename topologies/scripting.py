@@ -177,11 +177,13 @@ def open_redis(
     ca: str | Path | None = None,
     cert: str | Path | None = None,
     key: str | Path | None = None,
+    check_hostname: bool = True,
 ) -> "ExternalRedis":
     """Name any Redis for a drill, as `drill against` does: `redis://USER@HOST:PORT`, or `rediss://` for TLS.
 
-    The password may also be in the URL or in REDIS_SOURCE_PASSWORD, and that of sentinels in REDIS_SENTINEL_PASSWORD. `ca`,
-    `cert` and `key` are PEM files. Nothing connects before the drill begins.
+    The password may also be in the URL or in REDIS_SOURCE_PASSWORD, and the login of sentinels in REDIS_SENTINEL_USER and
+    REDIS_SENTINEL_PASSWORD. `ca`, `cert` and `key` are PEM files. With `check_hostname=False`, any certificate of your own `ca`
+    is accepted. Nothing connects before the drill begins.
     """
     from topologies.drills.external.external_redis import ExternalRedis  # noqa: PLC0415 - these are slow
     from topologies.migration.source_login import LoginFiles  # noqa: PLC0415
@@ -190,7 +192,8 @@ def open_redis(
     if parts.password is not None:
         password = password or unquote(parts.password)
         url = parts._replace(netloc=f"{parts.username}@{parts.netloc.rpartition('@')[2]}").geturl()
-    files = LoginFiles(None, *(Path(file) if file else None for file in (ca, cert, key)))
+    ca_file, cert_file, key_file = (Path(file) if file else None for file in (ca, cert, key))
+    files = LoginFiles(None, ca_file, cert_file, key_file, checks_hostname=check_hostname)
     return ExternalRedis(read_address(url, files, password))
 
 
@@ -198,7 +201,7 @@ def read_address(url: str, files: "LoginFiles", password: str | None = None) -> 
     """Read an address and its login as `migrate --from` does. Raises UsageError or InvalidInput."""
     from topologies.drills.external.address import Address  # noqa: PLC0415 - these are slow
     from topologies.migration.source import SourceAddress  # noqa: PLC0415
-    from topologies.migration.source_login import SENTINEL_PASSWORD, read_login  # noqa: PLC0415
+    from topologies.migration.source_login import SENTINEL_PASSWORD, SENTINEL_USER, read_login  # noqa: PLC0415
 
     named = SourceAddress.parse(url)
     login = read_login(named, files)
@@ -210,8 +213,10 @@ def read_address(url: str, files: "LoginFiles", password: str | None = None) -> 
         path=named.service,
         user=login.user,
         password=password or login.password,
+        sentinel_user=os.environ.get(SENTINEL_USER, ""),
         sentinel_password=os.environ.get(SENTINEL_PASSWORD, ""),
         ca=login.ca,
         certificate=login.certificate,
         is_private_ca=login.is_private_ca,
+        checks_hostname=login.checks_hostname,
     )

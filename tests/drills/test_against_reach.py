@@ -9,7 +9,9 @@ import pytest
 
 from tests.live.envoy import VERSIONS, envoy
 from tests.live.harness import run
-from tests.live.loopback import LOOPBACK, redis_program, redis_server
+from tests.live.loopback import LOOPBACK, cluster, redis_program, redis_server, sentinel_with_user, tls_server_without_name
+from tests.live.twemproxy import twemproxy
+from topologies import ExitCode
 
 
 def against(url, report, inject, *options, **env):
@@ -35,3 +37,37 @@ def test_servers_behind_envoy_are_drilled(version, tmp_path):
         ports = [running.enter_context(redis_server()) for _ in range(2)]
         proxy = running.enter_context(envoy(version, ports))
         assert_measured(against(f"redis://{LOOPBACK}:{proxy}", tmp_path, pause_of(*ports)))
+
+
+def test_envoy_in_front_of_a_cluster_is_not_bypassed(tmp_path):
+    with cluster() as ports, envoy("1.40", ports) as proxy:
+        plan = against(f"redis://{LOOPBACK}:{proxy}", tmp_path, "true", "--dry-run").ok()
+        assert str(ports[0]) not in plan.output
+        assert "cluster" not in plan.output
+
+
+def test_twemproxy_is_told_that_it_has_no_streams(tmp_path):
+    with redis_server() as server, twemproxy(server) as proxy:
+        against(f"redis://{LOOPBACK}:{proxy}", tmp_path, "true").failed(ExitCode.MISSED).says("has no streams")
+
+
+def test_a_sentinel_has_a_user_of_its_own(tmp_path):
+    passwords = {"REDIS_SOURCE_PASSWORD": "data", "REDIS_SENTINEL_PASSWORD": "watch"}
+    login = {**passwords, "REDIS_SENTINEL_USER": "watcher"}
+    with redis_server("requirepass data") as primary:
+        with sentinel_with_user(primary, "+sentinel|masters") as sentinel:
+            url = f"redis://{LOOPBACK}:{sentinel}"
+            against(url, tmp_path, "true", **passwords).failed(ExitCode.UNREACHABLE).says("REDIS_SENTINEL_USER")
+            assert_measured(against(url, tmp_path, pause_of(primary), **login, REDISCLI_AUTH="data"))
+        with sentinel_with_user(primary, "+sentinel|get-master-addr-by-name") as sentinel:
+            against(f"redis://{LOOPBACK}:{sentinel}", tmp_path, "true", **login).failed(ExitCode.UNREACHABLE).says("masters")
+        against(f"redis://{LOOPBACK}:{primary}", tmp_path, "true", "--dry-run", **login).ok()
+
+
+def test_a_certificate_without_a_name_works_with_the_advised_option(tmp_path):
+    with tls_server_without_name(tmp_path) as port:
+        url, ca = f"rediss://{LOOPBACK}:{port}", str(tmp_path / "ca.pem")
+        report, inject = tmp_path / "report", pause_of(port, options=f"--tls --cacert {ca}")
+        against(url, report, inject).failed(ExitCode.UNREACHABLE).says("name that CA with --ca")
+        against(url, report, inject, "--ca", ca).failed(ExitCode.UNREACHABLE).says("--no-check-hostname")
+        assert_measured(against(url, report, inject, "--ca", ca, "--no-check-hostname"))

@@ -1,5 +1,6 @@
 """Plain `redis-server` processes on loopback, for tests that need no container. The program comes from conda-forge."""
 
+import re
 import socket
 import subprocess
 import tempfile
@@ -52,3 +53,58 @@ def redis_server(*lines, is_sentinel=False, port_option="port"):
         file.write_text("\n".join([*common, *data, *lines, ""]))
         with listening([redis_program("redis-server"), file, *(["--sentinel"] if is_sentinel else [])], port):
             yield port
+
+
+def cli(port, *words):
+    """The output of redis-cli. Its options come first among the words."""
+    command = [redis_program("redis-cli"), "-h", LOOPBACK, "-p", str(port), *map(str, words)]
+    return subprocess.run(command, capture_output=True, text=True, timeout=60, check=True).stdout.strip()
+
+
+def wait_for_output(port, expected, *words):
+    def missing():
+        output = cli(port, *words)
+        return "" if expected in output else output or "no output"
+
+    wait_until(f"port {port} to answer {words} with {expected}", missing, 60)
+
+
+@contextmanager
+def cluster(*lines):
+    """Yield the ports of a cluster of two primaries. The default user must be open."""
+    first_bus, second_bus = free_port(), free_port()
+    with (
+        redis_server("cluster-enabled yes", f"cluster-port {first_bus}", *lines) as first,
+        redis_server("cluster-enabled yes", f"cluster-port {second_bus}", *lines) as second,
+    ):
+        cli(first, "cluster", "addslotsrange", 0, 8191)
+        cli(second, "cluster", "addslotsrange", 8192, 16383)
+        cli(first, "cluster", "meet", LOOPBACK, second, second_bus)
+        for port in (first, second):
+            wait_for_output(port, "cluster_state:ok", "cluster", "info")
+        yield first, second
+
+
+@contextmanager
+def tls_server_without_name(folder):
+    """Yield the port of a server whose certificate has no subjectAltName. Its CA is `ca.pem` in the folder."""
+    script = """
+    new="openssl req -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
+    $new -x509 -subj /CN=ca -keyout ca.key -out ca.pem
+    $new -subj /CN=Server-only -keyout key.pem | openssl x509 -req -CA ca.pem -CAkey ca.key -set_serial 2 -out cert.pem
+    """
+    subprocess.run(["sh", "-ec", script], cwd=folder, check=True, capture_output=True)
+    files = (f"tls-cert-file {folder}/cert.pem", f"tls-key-file {folder}/key.pem")
+    with redis_server(*files, "tls-auth-clients no", port_option="tls-port") as port:
+        yield port
+
+
+@contextmanager
+def sentinel_with_user(primary_port, rules):
+    """Yield the port of a sentinel whose only user is `watcher`, with the password `watch`. The primary's password is `data`."""
+    users = ("user default off", f"user watcher on >watch {rules}", "user test on >test +@all")
+    watch = (f"sentinel monitor main {LOOPBACK} {primary_port} 1", "sentinel auth-pass main data")
+    run_id = re.search(r"run_id:(\w+)", cli(primary_port, "--pass", "data", "info"))[1]
+    with redis_server(*users, *watch, is_sentinel=True) as port:
+        wait_for_output(port, run_id, "--user", "test", "--pass", "test", "sentinel", "masters")
+        yield port

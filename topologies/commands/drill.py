@@ -36,7 +36,7 @@ from topologies.drills.user_command import UserCommand, connection_now
 from topologies.drills.workloads.database import parse_postgres_url
 from topologies.drills.workloads.registry import WORKLOADS, choose_workloads
 from topologies.errors import ExitCode, InvalidInput, ToolkitError, UsageError
-from topologies.migration.source_login import PASSWORD, LoginFiles
+from topologies.migration.source_login import LOGIN_ADVICE, PASSWORD, LoginFiles
 from topologies.scripting import read_address
 from topologies.util.plural import plural
 from topologies.util.progress import Report
@@ -214,6 +214,7 @@ def against(
     ca: Annotated[Path | None, typer.Option(metavar="FILE", help="The CA of the servers; default: public ones.")] = None,
     cert: Annotated[Path | None, typer.Option(metavar="FILE", help="A client certificate, if the servers want one.")] = None,
     key: Annotated[Path | None, typer.Option(metavar="FILE", help="Its key, unless that is in the same file.")] = None,
+    any_name: Annotated[bool, typer.Option("--no-check-hostname", help="Accept any certificate of your own --ca.")] = False,
     report: Annotated[
         Path | None, typer.Option(metavar="DIR", help="Where the report goes; default: reports/HOST-PORT-against.")
     ] = None,
@@ -226,7 +227,7 @@ def against(
     """
     check_commands(inject, heal)
     check_options(prefix, timeout)
-    address, layout = log_in(read_address(url, LoginFiles(password_file, ca, cert, key)))
+    address, layout = log_in(read_address(url, LoginFiles(password_file, ca, cert, key, checks_hostname=not any_name)))
     console = make_console(stderr=True)
     console.print(
         address.redacted(f"The fault is `{inject}`, and " + (f"the heal is `{heal}`." if heal else "there is no heal."))
@@ -266,7 +267,7 @@ def log_in(address: Address) -> tuple[Address, Layout]:
         return address, discover(address)
     except LoginRefused as error:
         if address.password or not sys.stdin.isatty():
-            raise LoginRefused(error, f"; set {PASSWORD}, or name a file with --password-file") from None
+            raise LoginRefused(error, LOGIN_ADVICE) from None
     address = replace(address, password=getpass.getpass(f"password for {address}: "))
     return address, discover(address)
 

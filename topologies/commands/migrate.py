@@ -3,7 +3,7 @@
 A source can also be a stack: --from stack:NAME. For a service of the Compose project in this folder, use --from compose:SERVICE.
 
 The password of the source comes from REDIS_SOURCE_PASSWORD, from --password-file or from a prompt, never from the command line.
-Sentinels with another password than their servers get it from REDIS_SENTINEL_PASSWORD.
+Sentinels with another login than their servers get it from REDIS_SENTINEL_USER and REDIS_SENTINEL_PASSWORD.
 """
 
 import getpass
@@ -47,7 +47,7 @@ from topologies.migration.release import recorded_source
 from topologies.migration.source import Source, SourceAddress, find_source
 from topologies.migration.source_facts import SourceFacts, read_facts
 from topologies.migration.source_flows import Status, Watch, now_ms
-from topologies.migration.source_login import PASSWORD, SENTINEL_PASSWORD, LoginFiles, read_login
+from topologies.migration.source_login import LOGIN_ADVICE, PASSWORD, SENTINEL_PASSWORD, SENTINEL_USER, LoginFiles, read_login
 from topologies.migration.source_server import Login, SourceLoginRefused
 from topologies.migration.target import stack_as_source
 from topologies.provision.lifecycle.confirmation import confirm_replacing
@@ -85,6 +85,7 @@ CertificateOption = Annotated[
 KeyOption = Annotated[
     Path | None, typer.Option("--key", metavar="FILE", help="The key of the client certificate, unless it is in the same file.")
 ]
+AnyNameOption = Annotated[bool, typer.Option("--no-check-hostname", help="Accept any certificate of your own --ca.")]
 
 
 @app.command()
@@ -103,6 +104,7 @@ def plan(
     keep_password: Annotated[
         bool, typer.Option("--keep-password", help="Let applications log in to the new stack with the password of the source.")
     ] = False,
+    any_name: AnyNameOption = False,
 ) -> None:
     """Inspect the source, and write a spec for the stack or check its existing one.
 
@@ -111,7 +113,7 @@ def plan(
     """
     if topology not in (None, *get_args(TopologyName)):
         raise UsageError(f"--topology is {topology}; use {', '.join(get_args(TopologyName))}")
-    files = LoginFiles(password_file, authority, certificate, key)
+    files = LoginFiles(password_file, authority, certificate, key, checks_hostname=not any_name)
     found = find(context, source, files)
     facts = read_facts(found)
     console = make_console(stderr=True)
@@ -209,10 +211,11 @@ def run(
     as_json: JsonOption = False,
     certificate: CertificateOption = None,
     key: KeyOption = None,
+    any_name: AnyNameOption = False,
     yes: YesOption = False,
 ) -> None:
     """Copy all data while the source is in use, replicate its changes, and compare. Exits when the stack is in sync."""
-    files = LoginFiles(password_file, authority, certificate, key)
+    files = LoginFiles(password_file, authority, certificate, key, checks_hostname=not any_name)
     if source is None and files.options:
         raise UsageError(f"--from is missing; add it, or leave out {shlex.join(files.options)} to use the login that was stored")
     access, found = current_access(stack), recorded_source(stack.name) if source is None else find(context, source, files)
@@ -334,20 +337,22 @@ def find(context: typer.Context, url: str, files: LoginFiles) -> Source:
         address, known_password = service_address(project, choose_service(project, url.removeprefix(COMPOSE)))
     else:
         address, known_password = SourceAddress.parse(url), ""
-    login, sentinel_password = read_login(address, files), os.environ.get(SENTINEL_PASSWORD, "")
+    sentinel_user = os.environ.get(SENTINEL_USER, "")
+    sentinel_password = os.environ.get(SENTINEL_PASSWORD, "")
+    login = read_login(address, files)
     login = replace(login, password=login.password or known_password)
     try:
-        return find_source(address, login, sentinel_password)
+        return find_source(address, login, sentinel_password, sentinel_user)
     except SourceLoginRefused as error:
         if login.password or not sys.stdin.isatty():
-            raise SourceLoginRefused(error, f"; set {PASSWORD}, or name a file with --password-file") from None
+            raise SourceLoginRefused(error, LOGIN_ADVICE) from None
     except Unreachable as error:
         if not _may_be_a_container(address):
             raise
         hint = f". If it is a service of a Compose project, write --from {COMPOSE}SERVICE in that folder; see {guide('compose')}"
         raise type(error)(error, hint) from None
     password = getpass.getpass(f"password for {address.host}:{address.port}: ")
-    return find_source(address, replace(login, password=password), sentinel_password)
+    return find_source(address, replace(login, password=password), sentinel_password, sentinel_user)
 
 
 def _may_be_a_container(address: SourceAddress) -> bool:

@@ -14,6 +14,7 @@ from topologies.migration.probes import probe_settings
 from topologies.migration.source import Source
 from topologies.migration.source_server import TIMEOUTS, Login, SourceConnection, SourceServer, binary_client
 from topologies.servers.connect import take_connection
+from topologies.servers.foreign_server import is_unknown_command
 from topologies.servers.replication_stream import CHUNK_BYTES
 from topologies.servers.resp import packed
 from topologies.servers.server_connection import Refused
@@ -81,6 +82,8 @@ def _find_problem(server: SourceServer, login: Login) -> str:
         try:
             events = Events(client)
         except Refused as error:
+            if is_unknown_command(error):
+                return "does not know PSUBSCRIBE, so its changes cannot be followed: if it is a proxy, name a server behind it"
             return f"does not let this login hear of its changes ({error}): allow it PSUBSCRIBE and all channels (&*)"
         try:
             is_reporting = _is_switched_on(connection)

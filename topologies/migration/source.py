@@ -1,24 +1,22 @@
 """Discovers the servers of a migration source: any Redis or Valkey reachable from this machine."""
 
-import ssl
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import asdict, dataclass, replace
-from pathlib import Path
 from typing import Any, Literal, Self
 from urllib.parse import unquote, urlsplit
 
-from topologies.errors import CheckFailed, InvalidInput, NotOurs, Unreachable, UsageError
+from topologies.errors import CheckFailed, NotOurs, Unreachable, UsageError
 from topologies.migration.probes import probe_settings
 from topologies.migration.source_server import Login, SourceConnection, SourceLoginRefused, SourceServer, WrongCertificateName
 from topologies.servers.closed_for_restore import MIGRATION
 from topologies.servers.connect import ANY_NAME
-from topologies.servers.replies import cluster_nodes, items, keys_by_database, sentinel_entry, text
-from topologies.servers.server_connection import Refused
+from topologies.servers.foreign_server import entry_logins, is_unknown_command
+from topologies.servers.replies import cluster_nodes, info_fields, items, keys_by_database, pairs, sentinel_entry, text
+from topologies.servers.server_connection import Refused, is_drop
 from topologies.spec.engine_versions import version_key
 from topologies.spec.ports_and_subnets import DATA_PORT
 from topologies.stack.inventory import DEFAULT_DATABASES, Topology
-from topologies.util.user_files import read_pem
 
 SCHEMES = {"redis": False, "rediss": True}
 RELAY_NAME = "relay.redis-topologies"
@@ -94,24 +92,21 @@ class Source:
         return cls(**{**data, "servers": servers, "login": Login(**data["login"])})
 
 
-def system_certificates() -> str:
-    """The certificates that this machine trusts, for a source whose certificate a public authority has signed."""
-    paths = ssl.get_default_verify_paths()
-    found = next((path for path in (paths.cafile, paths.openssl_cafile) if path and Path(path).exists()), None)
-    if found is None:
-        raise InvalidInput("this machine has no list of trusted certificates; name the authority of the source with --ca")
-    return read_pem(Path(found))
-
-
-def find_source(address: SourceAddress, login: Login, sentinel_password: str = "") -> Source:
+def find_source(address: SourceAddress, login: Login, sentinel_password: str = "", sentinel_user: str = "") -> Source:
     """Discover a source's topology, starting from one address.
 
     Raises SourceLoginRefused, Unreachable, CheckFailed, UsageError.
     """
     first = SourceServer(address.host, address.port, is_container=address.is_container)
-    with SourceConnection(first, _entry_login(first, login, sentinel_password)) as connection:
-        if _mode(connection.info("server")) == "sentinel":
-            return _behind_sentinel(connection, address, login)
+    logins = entry_logins(login.user, login.password, sentinel_user=sentinel_user, sentinel_password=sentinel_password)
+    for user, password in logins:
+        candidate = replace(login, user=user, password=password)
+        mode = _mode_for(first, candidate)
+        if mode == "sentinel":
+            with SourceConnection(first, candidate) as connection:
+                return _behind_sentinel(connection, address, login)
+        if mode:
+            break
     source = find_again(first, login)
     _require_no_database(address, source)
     return source
@@ -120,7 +115,10 @@ def find_source(address: SourceAddress, login: Login, sentinel_password: str = "
 def find_again(first: SourceServer, login: Login) -> Source:
     """The source to which a data server belongs now."""
     with SourceConnection(first, login) as connection:
-        fields = connection.info()
+        try:
+            fields = connection.info()
+        except Refused as error:
+            raise Unreachable(f"{first} refuses INFO, which a migration needs; allow it: {error!s}") from None
         if _mode(fields) == "cluster":
             return _cluster(connection, fields, first, login)
     return _replicated(first, fields, login, "replication")
@@ -130,19 +128,27 @@ def _mode(fields: Mapping[str, str]) -> str:
     return fields.get("redis_mode") or fields.get("server_mode") or "standalone"
 
 
-def _entry_login(server: SourceServer, login: Login, sentinel_password: str) -> Login:
-    """The login for the address that the user gave: a sentinel may have another password than its servers, or none."""
-    try:
-        with SourceConnection(server, login) as connection:
-            connection.info("server")
-    except SourceLoginRefused:
-        for user in dict.fromkeys(("", login.user if sentinel_password else "")):
-            other = replace(login, user=user, password=sentinel_password)
-            with suppress(SourceLoginRefused, Refused), SourceConnection(server, other) as connection:
-                if _mode(connection.info("server")) == "sentinel":
-                    return other
-        raise
-    return login
+def _mode_for(server: SourceServer, login: Login) -> str:
+    """The mode of a server; empty if it refuses this login. Raises CheckFailed for a proxy."""
+    with suppress(SourceLoginRefused), SourceConnection(server, login) as connection:
+        try:
+            info = connection.ask("INFO", "server")
+        except Refused as error:
+            if is_unknown_command(error):
+                raise _proxy_error(server, "does not know INFO") from None
+            return str(pairs(connection.ask("HELLO", 2))["mode"])  # the user of a sentinel often lacks INFO
+        except Unreachable as error:
+            if is_drop(error) and connection.ask("PING"):
+                raise _proxy_error(server, "answers PING, but closes the connection at INFO") from None
+            raise
+        if isinstance(info, list):
+            raise _proxy_error(server, "answers INFO for several servers")
+        return _mode(info_fields(text(info)))
+    return ""
+
+
+def _proxy_error(server: SourceServer, symptom: str) -> CheckFailed:
+    return CheckFailed(f"{server} {symptom}. A migration cannot read through a proxy; name a server behind it")
 
 
 def _require_no_database(address: SourceAddress, source: Source) -> None:
@@ -203,9 +209,13 @@ def _require_identity(server: SourceServer, login: Login, role: str, is_it: Call
 
 
 def _behind_sentinel(connection: SourceConnection, address: SourceAddress, login: Login) -> Source:
-    services = {
-        sentinel_entry(reply).fields["name"]: sentinel_entry(reply) for reply in items(connection.ask("SENTINEL", "MASTERS"))
-    }
+    try:
+        entries = map(sentinel_entry, items(connection.ask("SENTINEL", "MASTERS")))
+    except Refused as error:
+        raise Unreachable(
+            f"the sentinel at {address.host}:{address.port} refuses SENTINEL MASTERS; allow it: {error!s}"
+        ) from None
+    services = {entry.fields["name"]: entry for entry in entries}
     if address.service not in services and (address.service or len(services) != 1):
         names = ", ".join(sorted(services)) or "none"
         raise UsageError(
@@ -256,7 +266,12 @@ def _primary_of(replica: SourceServer, fields: Mapping[str, str], login: Login) 
 
 
 def _cluster(connection: SourceConnection, fields: Mapping[str, str], first: SourceServer, login: Login) -> Source:
-    answer = text(connection.ask("CLUSTER", "NODES"))
+    try:
+        answer = text(connection.ask("CLUSTER", "NODES"))
+    except Refused as error:
+        if is_unknown_command(error) or "cluster support disabled" in str(error):
+            raise _proxy_error(first, "calls itself a cluster, but shows no nodes") from None
+        raise
     if failing := next((node for node in cluster_nodes(answer) if node.is_failing and node.slots), None):
         raise CheckFailed(
             f"the primary {failing.address}:{failing.port} of the cluster is failing, so its keys would stay behind; run the "

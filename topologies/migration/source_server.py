@@ -13,7 +13,8 @@ from topologies.docker.network.remote_engine import tunnel
 from topologies.errors import ToolkitError, Unreachable
 from topologies.plan.nodes import FORWARDER_LABEL
 from topologies.remedies import Remedy
-from topologies.servers.connect import ForeignTls, new_connection, open_client
+from topologies.servers.connect import ANY_NAME, ForeignTls, new_connection, open_client
+from topologies.servers.foreign_server import is_wrong_name, tls_problem
 from topologies.servers.replies import Reply, Slots, info_fields, text
 from topologies.servers.server_connection import BinaryConnection, Refused, ServerConnection
 from topologies.servers.timeouts import Timeouts
@@ -22,8 +23,6 @@ from topologies.spec.host_names import LOCAL_HOST
 
 TIMEOUTS = Timeouts(connect_seconds=5.0, command_seconds=10.0)
 """Generous, because the source may be remote."""
-WITHOUT_CERTIFICATE = ("certificate required", "handshake failure", "reset by peer", "closed by server", "eof", "broken pipe")
-"""Errors that suggest a missing client certificate. They vary with the TLS version and timing."""
 
 
 class SourceLoginRefused(Unreachable):
@@ -39,7 +38,8 @@ class Login:
     """How to log in to the servers of the source. Empty without authentication.
 
     For TLS, `ca` holds the trusted certificates, and `certificate` the client certificate with its key. `is_private_ca`: the user
-    supplied the CA, so any certificate that it has signed is trusted.
+    supplied a CA that is not public, so a discovered server may have any of its certificates. Without `checks_hostname`, so may
+    the server that the user has named.
     """
 
     user: str = ""
@@ -47,6 +47,7 @@ class Login:
     ca: str = field(default="", repr=False)
     certificate: str = field(default="", repr=False)
     is_private_ca: bool = False
+    checks_hostname: bool = True
 
 
 @dataclass(frozen=True)
@@ -77,7 +78,7 @@ class SourceServer:
         return f"{self.host}:{self.port}"
 
     def tls(self, login: Login) -> ForeignTls:
-        return ForeignTls(login.certificate, self.tls_name)
+        return ForeignTls(login.certificate, self.tls_name if login.checks_hostname else ANY_NAME)
 
 
 _tunnels = ExitStack()
@@ -119,10 +120,11 @@ class SourceConnection(ServerConnection[Reply]):
             return SourceLoginRefused(f"{self._name} wants another user or password: {error}")
         if isinstance(error, redis.ResponseError) and not isinstance(error, redis.ConnectionError):
             return Refused(str(error))
-        if "mismatch, certificate is not valid" in str(error):
-            return WrongCertificateName(f"{self._name} has a certificate for another name; use that in the address: {error}")
-        if self._login.ca and not self._login.certificate and any(part in str(error).lower() for part in WITHOUT_CERTIFICATE):
-            return Unreachable(f"{self._name} probably wants a client certificate; name it with --cert and --key: {error}")
+        login = self._login
+        problem = tls_problem(error, is_private_ca=login.is_private_ca, has_certificate=bool(login.certificate))
+        if login.ca and problem:
+            kind = WrongCertificateName if is_wrong_name(error) else Unreachable
+            return kind(f"{self._name} {problem}: {error}")
         return super()._explain(error)
 
 

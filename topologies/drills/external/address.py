@@ -20,10 +20,12 @@ class Address:
     path: str = ""
     user: str = ""
     password: str = field(default="", repr=False)
+    sentinel_user: str = ""
     sentinel_password: str = field(default="", repr=False)
     ca: str = field(default="", repr=False)
     certificate: str = field(default="", repr=False)
     is_private_ca: bool = False
+    checks_hostname: bool = True
 
     def __str__(self) -> str:
         return name_of((self.host, self.port))
@@ -31,9 +33,10 @@ class Address:
     def tls_for(self, host: str) -> ForeignTls:
         """Servers report each other by IP address, but their certificates often have only DNS names.
 
-        The host that the user has named must match its certificate. For the others, any certificate of a private CA will do.
+        The host that the user has named must match its certificate, unless the user has turned that check off. For the others,
+        any certificate of a private CA will do.
         """
-        if host == self.host:
+        if host == self.host and self.checks_hostname:
             return ForeignTls(self.certificate, host)
         if self.is_private_ca:
             return ForeignTls(self.certificate, ANY_NAME)

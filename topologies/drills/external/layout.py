@@ -8,8 +8,11 @@ from typing import Any, Literal
 import redis
 
 from topologies.drills.external.address import Address, Server, name_of
-from topologies.errors import NotOurs, Unreachable, UsageError
-from topologies.servers.connect import open_client
+from topologies.errors import CheckFailed, NotOurs, Unreachable, UsageError
+from topologies.servers.connect import new_connection, open_client
+from topologies.servers.foreign_server import entry_logins, tls_problem
+from topologies.servers.replies import pairs
+from topologies.servers.server_connection import Refused, ServerConnection, is_drop
 from topologies.servers.timeouts import Timeouts
 from topologies.util.waiting import retry
 
@@ -19,6 +22,7 @@ LOOK_TIMEOUTS = Timeouts(connect_seconds=1.0, command_seconds=1.0)
 SENTINEL_INFO_SECONDS = 12.0
 """A sentinel reads the identity of its primary every ten seconds, so it lags behind a restart."""
 POLL_SECONDS = 0.5
+NO_STREAMS = "has no streams, which the drill writes; it needs Redis 5 or later, and a proxy that passes XADD and XRANGE on"
 
 
 class LoginRefused(Unreachable):
@@ -87,21 +91,20 @@ def read_info(client: Any) -> dict[str, Any]:
 
 
 def discover(address: Address) -> Layout:
-    """Raises LoginRefused, Unreachable, NotOurs or UsageError. Nothing is written."""
+    """Raises LoginRefused, Unreachable, NotOurs, CheckFailed or UsageError. Nothing is written."""
     entry = (address.host, address.port)
     try:
-        login = _entry_login(address)
+        login, mode = _log_in(address)
         with connect(address, entry, FIRST_TIMEOUTS, login=login) as client:
-            mode = _mode(client)
             if mode == "sentinel":
                 return _behind_sentinel(client, address, login)
-            if login != Login(address.user, address.password):
-                raise LoginRefused(f"{address} wants another user or password")
             database = _database(address, is_cluster=mode == "cluster")
             if mode == "cluster":
                 return cluster_layout(client, address.host)
             return Layout(kind="address", primaries={1: entry}, database=database)
     except (redis.RedisError, OSError) as error:
+        if is_drop(error) and _drops_streams(address):
+            raise CheckFailed(f"{address} {NO_STREAMS}. Behind twemproxy, drill each server by its own address") from None
         raise explain(address, entry, error) from None
 
 
@@ -112,6 +115,9 @@ def explain(address: Address, server: Server, error: Exception) -> Unreachable:
         return LoginRefused(f"{name} wants another user or password ({str(error).rstrip('.')})")
     if isinstance(error, redis.ResponseError):
         return Unreachable(f"{name} refuses a command that its clients need: {error}; allow it for this user")
+    problem = tls_problem(error, is_private_ca=address.is_private_ca, has_certificate=bool(address.certificate))
+    if address.ca and problem:
+        return Unreachable(f"{name} {problem}: {error}")
     if server != (address.host, address.port):
         return Unreachable(f"{address} names {name}, which this machine cannot use: {error} Run the drill where its clients run")
     if address.ca:
@@ -119,27 +125,33 @@ def explain(address: Address, server: Server, error: Exception) -> Unreachable:
     return Unreachable(f"{name} cannot be reached: {error} Check the address, and begin it with rediss:// for TLS")
 
 
-def _entry_login(address: Address) -> Login:
-    """A sentinel may have another password than its servers, or none."""
-    logins = [Login(address.user, address.password), Login("", address.sentinel_password)]
-    if address.sentinel_password:
-        logins.append(Login(address.user, address.sentinel_password))
-    refusals = []
-    for login in dict.fromkeys(logins):
+def _log_in(address: Address) -> tuple[Login, str]:
+    """The login that works at the address, and the mode of the server there. Only a sentinel may have a login of its own."""
+    own = Login(address.user, address.password)
+    candidates = entry_logins(
+        address.user, address.password, sentinel_user=address.sentinel_user, sentinel_password=address.sentinel_password
+    )
+    refusals = {}
+    for user, password in candidates:
+        login = Login(user, password)
         try:
             with connect(address, (address.host, address.port), FIRST_TIMEOUTS, login=login) as client:
-                with suppress(redis.exceptions.NoPermissionError):  # the login has worked
-                    client.ping()
-                return login
+                mode = _mode(client)
         except redis.AuthenticationError as error:
-            refusals.append(error)
-    raise refusals[0]
+            refusals[login] = error
+            continue
+        if mode == "sentinel" or login == own:
+            return login, mode
+    raise refusals[own]
 
 
 def _mode(client: Any) -> str:
-    """A cluster is what shows its slots. Envoy calls itself one in INFO, but its clients treat it as a single server."""
+    """Envoy calls itself a cluster in INFO, but clients treat it as a single server. So that claim has to be confirmed."""
     info = read_info(client)
     claimed = info.get("redis_mode") or info.get("server_mode")
+    if claimed not in ("standalone", "sentinel"):
+        with suppress(redis.ResponseError):  # HELLO needs no permission
+            claimed = pairs(client.execute_command("HELLO", 2)).get("mode", claimed)
     if claimed in ("standalone", "sentinel"):
         return str(claimed)
     try:
@@ -152,6 +164,25 @@ def _mode(client: Any) -> str:
         client.sentinel_masters()
         return "sentinel"
     return "standalone"
+
+
+def _drops_streams(address: Address) -> bool:
+    """Whether the address answers PING, and closes the connection at a command for streams.
+
+    twemproxy does that at every command that it does not know, and so already at the greeting of redis-py.
+    """
+    entry = (address.host, address.port)
+    tls = address.tls_for(address.host)
+    bare = new_connection(entry, address.user, address.password, FIRST_TIMEOUTS, decode=True, ca=address.ca, tls=tls)
+    has_answered = False
+    try:
+        with ServerConnection[Any](str(address), bare) as connection:
+            connection.ask("PING")
+            has_answered = True
+            connection.ask("XRANGE", "redis-topologies:probe", "-", "+", "COUNT", 1)
+    except (Refused, Unreachable) as error:
+        return has_answered and is_drop(error)
+    return False
 
 
 def _database(address: Address, *, is_cluster: bool) -> int:
