@@ -109,7 +109,7 @@ lint: ## Style, types, import directions, shell scripts
 generate: ## Write all generated files: the spec's schema and arguments, reference pages, runbook, dashboards, golden files
 	@bash toolchain/steps/python.sh >&2; $(ENV); \
 		python -m pip install --quiet --disable-pip-version-check --require-hashes --requirement toolchain/dashboards.txt; \
-		for module in topologies.spec.schema toolchain.manual.{guarantees,python,runbook,spec} toolchain.dashboards; do python -m $$module; done; \
+		for module in topologies.spec.schema toolchain.manual.{faults,guarantees,python,runbook,spec} toolchain.dashboards; do python -m $$module; done; \
 		pytest -q --update-golden tests/unit/commands/test_plan.py tests/unit/plan/test_nodes.py
 
 docs: ## The documentation as a web site in site/; a broken link fails

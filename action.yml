@@ -21,8 +21,8 @@ inputs:
     default: reports
   fault:
     description: >-
-      What happens while the script runs: crash-primary, crash-process, crash-replica, hang-primary, isolate-primary,
-      restart-primary, switchover, reshard or slow-link.
+      What happens while the script runs: crash, crash-process, hang, isolate, slow-link, rolling-restart, switchover or reshard.
+      A target may follow, as in crash-primary or crash-replica.
     default: ""
   after:
     description: Seconds until the fault. By default it comes once the script uses Redis, within 5 seconds.

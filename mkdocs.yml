@@ -82,6 +82,7 @@ nav:
   - Prove it:
       - Drills: guide/drills.md
       - Write your own drill: guide/own-drills.md
+      - Faults and targets: guide/faults.md
       - Drill any Redis: guide/any-redis.md
       - Verify, and find drift: guide/verify.md
   - Reference:

@@ -3,7 +3,6 @@
 import shlex
 import signal
 import sys
-from typing import get_args
 
 import pytest
 
@@ -12,9 +11,9 @@ from tests.drills.test_trouble import at_stage, drill_containers
 from tests.live.harness import module_stack
 from tests.live.sandboxes import running_stack
 from topologies import CheckFailed, ExitCode, UsageError, open_stack
-from topologies.drills.drill_file import FaultName
 from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.network import remove_rules
+from topologies.drills.faults.table import PUBLIC_FAULTS
 from topologies.drills.report import journal as journals
 from topologies.testing import sandbox
 
@@ -109,7 +108,7 @@ def test_the_last_copy_of_data_in_memory_is_not_crashed(tmp_path):
 
 
 @pytest.mark.parametrize(
-    "fault", [name if name == "crash" else pytest.param(name, marks=pytest.mark.full) for name in get_args(FaultName)]
+    "fault", [name if name == "crash" else pytest.param(name, marks=pytest.mark.full) for name in PUBLIC_FAULTS]
 )
 def test_a_file_with_one_line_runs(cluster, tmp_path, fault):
     cluster.wait_healthy(cluster.access(), HEALTHY_SECONDS)

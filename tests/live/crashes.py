@@ -11,7 +11,7 @@ from redis.crc import key_slot
 from tests.live.harness import Stack
 from tests.live.outages import SETTLE_SECONDS, Outages
 from tests.waiting import wait_until
-from topologies.drills.faults.containers import StackContainers
+from topologies.drills.faults.fault import Scene
 from topologies.drills.faults.process_crash import CrashProcess
 from topologies.drills.steady_state import current_slots
 from topologies.errors import ToolkitError
@@ -80,7 +80,7 @@ class Crashes(Outages):
             self.await_node(name, lambda node: not node.unpromotable and not node.unconfirmed)
 
     def prepare(self, *names: str) -> None:
-        CrashProcess(StackContainers(self.inventory), list(map(self.inventory.node, names)), self.access).prepare()
+        CrashProcess(Scene(self.access), list(map(self.inventory.node, names))).prepare()
 
     @contextlib.contextmanager
     def crashing(self, *names: str):

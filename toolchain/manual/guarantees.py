@@ -101,10 +101,13 @@ def page() -> str:
     sentinel, cluster = STACKS["sentinel"], STACKS["cluster"]
     recovery = cluster_recovery_bound(cluster.cluster.node_timeout_seconds)
     return Template(TEMPLATE.read_text()).substitute(
-        faults=table(["fault", "what happens"], ([f"`{kind}`", FAULTS[kind]] for kind in get_args(FaultKind))),
-        lost=table(["fault", *STACKS], ([f"`{kind}`", *(lost(stack, kind) for stack in STACKS.values())] for kind in faults)),
+        faults=table(["kind of fault", "what happens"], ([f"`{kind}`", FAULTS[kind]] for kind in get_args(FaultKind))),
+        lost=table(
+            ["kind of fault", *STACKS], ([f"`{kind}`", *(lost(stack, kind) for stack in STACKS.values())] for kind in faults)
+        ),
         unavailable=table(
-            ["fault", *STACKS], ([f"`{kind}`", *(unavailable(stack, kind) for stack in STACKS.values())] for kind in faults)
+            ["kind of fault", *STACKS],
+            ([f"`{kind}`", *(unavailable(stack, kind) for stack in STACKS.values())] for kind in faults),
         ),
         persistence=table(
             ["`persistence.policy`", *(f"`{kind}`" for kind in own_faults)],

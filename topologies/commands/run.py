@@ -3,8 +3,8 @@
 import os
 import shutil
 import subprocess
-from collections.abc import Callable
 from contextlib import closing, suppress
+from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -14,6 +14,7 @@ from topologies.commands._command import make_console
 from topologies.commands._spec_file import overrides_of
 from topologies.docker.engine.docker_client import docker_client
 from topologies.docker.images.provide import provide_image
+from topologies.drills.script.fault_methods import FAULT_NAMES
 from topologies.errors import ExitCode, InvalidInput, Undetermined, UsageError
 from topologies.plan.nodes import CLIENT_IMAGE
 from topologies.spec.host_names import LOCAL_HOST
@@ -27,19 +28,11 @@ from topologies.throwaway.isolation import without_connection
 if TYPE_CHECKING:
     from topologies.testing.running import Sandbox
 
-FAULTS: dict[str, Callable[["Sandbox"], str]] = {
-    "crash-primary": lambda stack: stack.crash("primary"),
-    "crash-process": lambda stack: stack.crash_process("primary"),
-    "crash-replica": lambda stack: stack.crash("replica"),
-    "hang-primary": lambda stack: stack.hang("primary"),
-    "isolate-primary": lambda stack: stack.isolate("primary"),
-    "restart-primary": lambda stack: stack.restart("primary"),
-    "switchover": lambda stack: stack.switchover(),
-    "reshard": lambda stack: stack.reshard(),
-    "slow-link": lambda stack: stack.slow_link("primary"),
-}
-NETWORK_FAULTS = ("isolate-primary", "slow-link")
+FORMER_FAULTS = {"restart-primary": "rolling-restart-primary"}
+WITHOUT_TARGET = ("switchover", "reshard")
+NETWORK_FAULTS = ("isolate", "slow-link")
 """Faults that take effect only once a helper container has started."""
+FAULT_WORDS = f"{', '.join(FAULT_NAMES)}; a target may follow, as in crash-primary or crash-replica"
 EMPTY = "empty"
 WARM_UP_SECONDS = 0.5
 HOLD_SECONDS = 3.0
@@ -48,12 +41,20 @@ CANNOT_EXECUTE, NOT_FOUND, BY_SIGNAL = 126, 127, 128
 """The conventional exit codes of shells."""
 
 
+@dataclass(frozen=True)
+class _Fault:
+    word: str
+    """What the user typed."""
+    name: str
+    target: str | None
+
+
 def main(
     spec: Annotated[
         str, typer.Argument(metavar="SPEC", help="A spec file, or standalone, replication, sentinel, cluster or empty.")
     ],
     command: Annotated[list[str], typer.Argument(metavar="-- COMMAND", help="What to run.")],
-    fault: Annotated[str | None, typer.Option(metavar="NAME", help=f"While the command runs: {', '.join(FAULTS)}.")] = None,
+    fault: Annotated[str | None, typer.Option(metavar="NAME", help=f"While the command runs: {FAULT_WORDS}.")] = None,
     after: Annotated[
         float | None,
         typer.Option(min=0, metavar="SECONDS", help="When the fault comes; default: once the command uses Redis."),
@@ -67,8 +68,7 @@ def main(
     The exit code is that of the command, or 20 if it succeeded but the fault did not reach it.
     The sandbox `empty` has a temporary Pulumi backend in place of a stack, and removes the stacks that the command deploys there.
     """
-    if fault is not None and fault not in FAULTS:
-        raise UsageError(f"there is no fault {fault!r}; use {', '.join(FAULTS)}")
+    chosen = None if fault is None else _read_fault(fault)
     if after is not None and fault is None:
         raise UsageError("--after says when the fault comes; add for example --fault crash-primary")
     if spec == EMPTY and (fault or settings):
@@ -84,10 +84,8 @@ def main(
     if spec == EMPTY:
         return _run_in_empty_sandbox(command)
     with sandbox(spec, **_fields(settings or [])) as stack:
-        _require_fit(fault, stack)
-        if fault in NETWORK_FAULTS:  # build the image first, or the command could finish during the build
-            with closing(docker_client(LOCAL_HOST)) as client:
-                provide_image(client, CLIENT_IMAGE)
+        if chosen:
+            _prepare(chosen, stack)
         _say(f"{stack.name} is ready: {stack.topology}")
         from topologies.drills.first_use import FirstUse  # noqa: PLC0415 - loads the Redis client
 
@@ -97,7 +95,7 @@ def main(
             return CANNOT_EXECUTE
         try:
             has_connected = first_use is None or first_use.wait(lambda: process.poll() is None)
-            is_tested = fault is None or _break(stack, fault, WARM_UP_SECONDS if after is None else after, process)
+            is_tested = chosen is None or _break(stack, chosen, WARM_UP_SECONDS if after is None else after, process)
             code = process.wait()
         finally:
             _stop(process)
@@ -140,19 +138,33 @@ def _fields(settings: list[str]) -> dict[str, Any]:
     return dict(document.data)
 
 
-def _require_fit(fault: str | None, stack: "Sandbox") -> None:
-    if fault == "reshard" and stack.topology != "cluster":
+def _read_fault(word: str) -> _Fault:
+    if word in FAULT_NAMES:
+        return _Fault(word, word, None)
+    name, _, target = FORMER_FAULTS.get(word, word).rpartition("-")
+    if name in FAULT_NAMES and name not in WITHOUT_TARGET and target in ("primary", "replica"):
+        return _Fault(word, name, target)
+    raise UsageError(f"there is no fault {word!r}; use {FAULT_WORDS}")
+
+
+def _prepare(fault: _Fault, stack: "Sandbox") -> None:
+    if fault.name == "reshard" and stack.topology != "cluster":
         raise UsageError(f"reshard is for a cluster, and this is {stack.topology}")
-    if fault in ("crash-replica", "switchover") and not stack.access.inventory.replicas:
-        raise UsageError(f"{fault} needs a replica, and this {stack.topology} has none")
+    if (fault.name == "switchover" or fault.target == "replica") and not stack.access.inventory.replicas:
+        raise UsageError(f"{fault.word} needs a replica, and this {stack.topology} has none")
+    if fault.name in NETWORK_FAULTS:  # build the image first, or the command could finish during the build
+        with closing(docker_client(LOCAL_HOST)) as client:
+            provide_image(client, CLIENT_IMAGE)
 
 
-def _break(stack: "Sandbox", fault: str, after: float, process: subprocess.Popen[bytes]) -> bool:
+def _break(stack: "Sandbox", fault: _Fault, after: float, process: subprocess.Popen[bytes]) -> bool:
     """Inject the fault and heal it. Returns whether the command was running when it came."""
     if _has_ended(process, after):
         return False
-    _say(f"{fault}: {FAULTS[fault](stack)}")
-    if fault in NETWORK_FAULTS and process.poll() is not None:
+    inject = getattr(stack, fault.name.replace("-", "_"))
+    done = inject(fault.target) if fault.target else inject()
+    _say(f"{fault.word}: {done}")
+    if fault.name in NETWORK_FAULTS and process.poll() is not None:
         return False
     if not _has_ended(process, HOLD_SECONDS):
         stack.wait_until_healthy()

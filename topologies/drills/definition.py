@@ -7,9 +7,9 @@ from typing import Annotated, Any, Literal
 import yaml
 from pydantic import BaseModel, ConfigDict, Field, ValidationError, field_validator
 
-from topologies.drills.faults.create import FAULTS
 from topologies.drills.faults.fault import Traits
 from topologies.drills.faults.plan import FaultPlan
+from topologies.drills.faults.table import FAULTS
 from topologies.drills.limits import Limits
 from topologies.drills.load.process_settings import Mode
 from topologies.errors import InvalidInput, UsageError
@@ -62,9 +62,9 @@ class Drill(_Model):
     name: str = Field(pattern=r"^[a-z0-9-]+$")
     title: str
     description: str
-    kind: FaultKind
     topologies: tuple[Topology, ...]
     fault: FaultPlan
+    kind: FaultKind = Field(default_factory=lambda fields: FAULTS[fields["fault"].do].declaration.kind)
     hits: Literal["targets", "all"] = "targets"
     then: Literal["takeover"] | None = None
     load: LoadPlan | None = None
@@ -77,6 +77,13 @@ class Drill(_Model):
     notes: tuple[str, ...] = ()
     per_topology: Mapping[Topology, Mapping[str, Any]] = {}
 
+    @field_validator("fault")
+    @classmethod
+    def _require_known_fault(cls, plan: FaultPlan) -> FaultPlan:
+        if plan.do not in FAULTS:
+            raise ValueError(f"there is no fault {plan.do}")
+        return plan
+
     @field_validator("alerts")
     @classmethod
     def _require_known_alerts(cls, names: tuple[str, ...]) -> tuple[str, ...]:
@@ -86,7 +93,7 @@ class Drill(_Model):
 
     @property
     def traits(self) -> Traits:
-        return FAULTS[self.fault.do].kind.traits
+        return FAULTS[self.fault.do].traits
 
     @property
     def own_objectives(self) -> Objectives:
@@ -110,7 +117,7 @@ class Drill(_Model):
         needed = max(self.fault.companions, 1 if self.traits.needs_replica else 0)
         if needed > inventory.replicas:
             return f"{self.name} needs {plural(needed, 'replica')}, and {stack} has {inventory.replicas}"
-        return self._missing_hosts(inventory) or FAULTS[self.fault.do].kind.misfit(self.name, inventory)
+        return self._missing_hosts(inventory) or FAULTS[self.fault.do].misfit(self.name, inventory)
 
     def _missing_hosts(self, inventory: Inventory) -> str | None:
         """Why the loss of a host or zone cannot be tried, or None."""

@@ -2,15 +2,15 @@
 
 import re
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
 from pathlib import Path
-from typing import Annotated, Any, Literal
+from typing import Annotated, Any
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError, ValidationInfo, field_validator
 from pydantic_core import ErrorDetails
 
 from topologies.drills.definition import Drill, find
-from topologies.drills.faults.plan import PLAIN_NAMES, FaultPlan
+from topologies.drills.faults.plan import CURRENT_NAMES, FaultPlan, PublicOptions
+from topologies.drills.faults.table import PUBLIC_FAULTS
 from topologies.drills.faults.targets import TARGET_WORDS, is_target
 from topologies.drills.limits import Limits
 from topologies.errors import InvalidInput
@@ -20,54 +20,14 @@ from topologies.spec.field_paths import near, takes
 from topologies.spec.problems import show
 from topologies.spec.spellings import as_number
 from topologies.spec.yaml_reader import EXTENSION, YamlDocument, read_yaml
-from topologies.stack.inventory import Topology
 from topologies.util.user_files import read_user_text
 
 SUFFIXES = (".yaml", ".yml")
 ONE_PRIMARY = re.compile(r"primary( of shard [0-9]+)?")
 Seconds = Annotated[float, Field(ge=0, le=600, allow_inf_nan=False)]
 LimitSeconds = Annotated[float, Field(ge=0, allow_inf_nan=False)]
-FaultName = Literal[
-    "crash",
-    "crash-process",
-    "crash-restart",
-    "hang",
-    "stop",
-    "isolate",
-    "packet-loss",
-    "slow-link",
-    "flapping",
-    "switchover",
-    "reshard",
-    "rolling-restart",
-]
-
-
-@dataclass(frozen=True)
-class _Use:
-    """How a fault is used in a file. `kind` decides how long the drill waits for writes before the heal."""
-
-    kind: FaultKind
-    options: tuple[str, ...] = ()
-    topologies: tuple[Topology, ...] = ("standalone", "replication", "sentinel", "cluster")
-    needs_one_primary: bool = False
-    default_target: str = "primary"
-
-
-USES: Mapping[FaultName, _Use] = {
-    "crash": _Use("crash"),
-    "crash-process": _Use("restart", topologies=("sentinel", "cluster"), needs_one_primary=True),
-    "crash-restart": _Use("restart"),
-    "hang": _Use("hang"),
-    "stop": _Use("crash"),  # the nodes stay down, as after a crash
-    "isolate": _Use("partition", options=("direction",)),
-    "packet-loss": _Use("slow", options=("share",)),
-    "slow-link": _Use("slow", options=("kilobits",)),
-    "flapping": _Use("partition", options=("times",)),
-    "switchover": _Use("switchover", topologies=("replication", "sentinel", "cluster"), needs_one_primary=True),
-    "reshard": _Use("switchover", topologies=("cluster",), needs_one_primary=True),
-    "rolling-restart": _Use("stop", default_target="all"),
-}
+KIND_IN_FILES: Mapping[str, FaultKind] = {"stop": "crash"}
+"""A file may stop any nodes, and they stay down, so the drill waits for writes as long as after a crash."""
 
 
 class _Section(BaseModel):
@@ -82,15 +42,19 @@ class _Section(BaseModel):
         return as_number(value, "seconds" if field.endswith("_seconds") else None)
 
 
-class FileFault(_Section):
+class FileFault(PublicOptions, _Section):
     """What is done to which nodes."""
 
-    do: FaultName = Field(description="the fault")
-    target: str | None = Field(None, description=f"{TARGET_WORDS}; default: primary, or all for rolling-restart")
-    direction: Literal["both", "in", "out"] = Field("both", description="isolate: which packets of the target are dropped")
-    share: float = Field(0.3, gt=0, lt=1, description="packet-loss: the share of packets that is lost")
-    kilobits: int = Field(256, ge=8, description="slow-link: how much the target may send per second")
-    times: int = Field(4, ge=1, le=20, description="flapping: how often the link goes down for a second")
+    do: str = Field(description="the fault", json_schema_extra={"enum": [*PUBLIC_FAULTS]})
+    target: str | None = Field(None, description=f"{TARGET_WORDS}; the default depends on the fault, and is mostly primary")
+
+    @field_validator("do")
+    @classmethod
+    def _require_public_fault(cls, name: str) -> str:
+        if name not in PUBLIC_FAULTS:
+            meant = CURRENT_NAMES.get(name) or near(name, PUBLIC_FAULTS)
+            raise ValueError(f"did you mean {meant}?" if meant else f"use {', '.join(PUBLIC_FAULTS)}")
+        return name
 
 
 class DrillFile(_Section):
@@ -108,9 +72,14 @@ class DrillFile(_Section):
 
 
 def json_schema() -> dict[str, Any]:
+    schema = DrillFile.model_json_schema()
+    for option in PublicOptions.model_fields:
+        users = [name for name, declaration in PUBLIC_FAULTS.items() if option in declaration.options]
+        field = schema["$defs"]["FileFault"]["properties"][option]
+        field["description"] = f"{', '.join(users)}: {field['description']}"
     return {
         "$schema": "https://json-schema.org/draft/2020-12/schema",
-        **DrillFile.model_json_schema(),
+        **schema,
         "patternProperties": {f"^{EXTENSION}": {"description": "ignored; a place for YAML anchors"}},
     }
 
@@ -143,14 +112,14 @@ def read_drill_file(path: Path) -> Drill:
 
 
 def _as_drill(file: DrillFile, path: Path) -> Drill:
-    use = USES[file.fault.do]
-    fault = {**file.fault.model_dump(), "target": file.fault.target or use.default_target}
+    declaration = PUBLIC_FAULTS[file.fault.do]
+    fault = {**file.fault.model_dump(), "target": file.fault.target or declaration.default_target}
     return Drill(
         name=re.sub(r"[^a-z0-9]+", "-", path.stem.lower()).strip("-") or "file",
         title=file.title or path.stem,
         description=file.description,
-        kind=use.kind,
-        topologies=use.topologies,
+        kind=KIND_IN_FILES.get(declaration.name, declaration.kind),
+        topologies=declaration.topologies,
         fault=FaultPlan.model_validate(fault),
         hits="all",
         steady_seconds=file.steady_seconds,
@@ -160,14 +129,14 @@ def _as_drill(file: DrillFile, path: Path) -> Drill:
 
 
 def _fault_problems(fault: FileFault) -> Iterator[tuple[str, str]]:
-    use = USES[fault.do]
-    for option in sorted(fault.model_fields_set - {"do", "target", *use.options}):
+    declaration = PUBLIC_FAULTS[fault.do]
+    for option in sorted(fault.model_fields_set - {"do", "target", *declaration.options}):
         yield f"fault.{option}", f"has no effect on {fault.do}; remove it"
     if fault.target is None:
         return
     if not is_target(fault.target):
         yield "fault.target", f"is {show(fault.target)}; use {TARGET_WORDS}"
-    elif use.needs_one_primary and not ONE_PRIMARY.fullmatch(fault.target):
+    elif declaration.needs_one_primary and not ONE_PRIMARY.fullmatch(fault.target):
         yield "fault.target", f"is {show(fault.target)}, but {fault.do} needs one primary; use primary, or primary of shard N"
 
 
@@ -181,10 +150,8 @@ def _explain(error: ErrorDetails) -> tuple[str, str]:
         return field, _unknown_field(field)
     if error["type"] == "model_type":
         return field, f"is {show(value)}, but must be a section; write for example `fault: {{do: crash}}`"
-    if field == "fault.do" and isinstance(value, str):
-        former_names: dict[str, str] = {action: name for name, action in PLAIN_NAMES.items()}
-        meant = former_names.get(value) or near(value, USES)
-        return field, f"is {show(value)}; " + (f"did you mean {meant}?" if meant else f"use {', '.join(USES)}")
+    if error["type"] == "value_error":
+        return field, f"is {show(value)}; {error['ctx']['error']}"
     return field, f"is {show(value)}, but {error['msg'].replace('Input should', 'must')}"
 
 

@@ -12,10 +12,9 @@ import redis
 from topologies.drills import steady_state, user_command
 from topologies.drills.alerts import ExpectedAlerts, alert_notes, with_check
 from topologies.drills.definition import Drill
-from topologies.drills.faults.containers import StackContainers
-from topologies.drills.faults.create import Scene, create_fault
-from topologies.drills.faults.fault import Fault
-from topologies.drills.faults.host_loss import PowerSwitch
+from topologies.drills.faults.fault import Fault, Scene
+from topologies.drills.faults.power_switch import PowerSwitch
+from topologies.drills.faults.table import create_fault
 from topologies.drills.faults.targets import Roles, choose_targets, may_take_whole_shard
 from topologies.drills.judge.evaluate import Criteria
 from topologies.drills.judge.objectives import objectives_of, policy_of
@@ -217,16 +216,16 @@ class DrillRunner:
 
     def _create_fault(self, run: RepetitionRun, target: StackTarget, nodes: Sequence[NodeEntry]) -> Fault:
         scene = Scene(
-            containers=StackContainers(target.access.inventory),
             access=target.access,
             clients_in_network=self._request.in_network,
-            probe_keys=target.probe_key,
+            probe_key=target.probe_key,
             report_progress=self._report_progress,
             renew_logins=run.load.renew_logins,
             power=self._request.power,
             has_host_clients=self._request.command is not None,
+            is_taken_over=self._drill.then == "takeover",
         )
-        return create_fault(self._drill.fault, scene, nodes, is_taken_over=self._drill.then == "takeover")
+        return create_fault(self._drill.fault, scene, nodes)
 
     def _recovery_seconds(self, target: StackTarget) -> float:
         """How long to wait for writes while the fault is in force; 0 if only the heal can bring them back."""

@@ -15,8 +15,9 @@ from tests.live.faults import role_of
 from tests.live.outages import SETTLE_SECONDS, Outages
 from tests.live.sandboxes import running_stack
 from tests.waiting import wait_until
-from topologies.drills.faults.containers import StackContainers
-from topologies.drills.faults.network import CHAIN_IN, Partition
+from topologies.drills.faults.fault import Scene
+from topologies.drills.faults.network import CHAIN_IN, Isolate
+from topologies.drills.faults.plan import FaultPlan
 from topologies.servers.application_client import application_client
 from topologies.servers.node_connections import Fleet, node_client
 from topologies.servers.timeouts import Timeouts
@@ -162,7 +163,7 @@ def test_a_primary_that_was_cut_off_with_a_sentinel_gives_way_when_the_network_r
     stack, writer = create({"topology": "sentinel", "replicas": 1})
     side = [stack.inventory.node(name) for name in ("node-1", "sentinel-1")]
     others = [node.address for node in stack.inventory.nodes if node not in side]
-    partition = Partition(StackContainers(stack.inventory), side, others)
+    partition = Isolate(Scene(stack.access, other_side=others), side)
     try:
         partition.prepare()
         partition.inject()
@@ -206,7 +207,8 @@ def test_writes_return_soon_after_the_network(create, seconds, spec):
     """Packets are dropped where they arrive, so that the sender notices as little as when a switch restarts."""
     stack, writer = create(spec)
     nodes = stack.inventory.nodes
-    outage = Partition(StackContainers(stack.inventory), nodes, [node.address for node in nodes], "in")
+    scene = Scene(stack.access, other_side=[node.address for node in nodes])
+    outage = Isolate(scene, nodes, FaultPlan(do="isolate", direction="in"))
     try:
         outage.prepare()
         outage.inject()

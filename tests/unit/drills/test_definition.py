@@ -8,7 +8,6 @@ import pytest
 from tests.unit.drills.stacks import inventory
 from tests.unit.observations import inventory_of
 from topologies.drills.definition import catalogue, read
-from topologies.drills.faults.create import FAULTS
 from topologies.drills.faults.targets import Roles, choose_targets
 from topologies.drills.judge.objectives import objectives_of
 from topologies.drills.load.load_plan import Load
@@ -44,9 +43,8 @@ def test_the_catalogue_has_a_drill_for_every_topology_where_it_makes_sense(name:
     assert set(catalogue()[name].topologies) == topologies
 
 
-def test_every_drill_of_the_catalogue_has_a_fault_and_targets_that_exist() -> None:
+def test_every_drill_of_the_catalogue_has_targets_that_exist() -> None:
     for drill in catalogue().values():
-        assert drill.fault.do in FAULTS, drill.name
         for topology in drill.topologies:
             stack = spread(inventory(topology))
             primaries = {shard: f"node-{shard}-1" if topology == "cluster" else "node-1" for shard in stack.shards}

@@ -1,13 +1,12 @@
 """The public format of a drill file."""
 
-from typing import get_args
-
 import jsonschema
 import pytest
 import yaml
 
 from tests.unit.observations import inventory_of
-from topologies.drills.drill_file import USES, FaultName, drill_named, json_schema
+from topologies.drills.drill_file import drill_named, json_schema
+from topologies.drills.faults.table import PUBLIC_FAULTS
 from topologies.drills.limits import Limits
 from topologies.drills.load.load_plan import Load
 from topologies.drills.runner import DrillRequest, criteria_of
@@ -24,12 +23,15 @@ def read(tmp_path):
     return read
 
 
-@pytest.mark.parametrize("name", get_args(FaultName))
+@pytest.mark.parametrize("name", PUBLIC_FAULTS)
 def test_one_line_is_a_drill_that_fits_a_default_cluster(read, name):
-    assert name in USES
     drill = read(f"fault: {{do: {name}}}")
     assert drill.name == "my-drill"
     assert drill.misfit(inventory_of("cluster")) is None
+
+
+def test_a_file_that_stops_nodes_waits_as_after_a_crash(read):
+    assert read("fault: {do: stop}").kind == "crash"
 
 
 def test_only_the_limits_of_the_file_are_objectives(read, tmp_path):
@@ -101,8 +103,6 @@ def test_the_shipped_file_passes_the_schema_and_the_reader():
         jsonschema.validate({"fault": {"do": "explode"}}, json_schema())
 
 
-def test_the_guide_names_every_field_and_fault():
+def test_the_guide_names_every_field():
     guide = (PROJECT_FOLDER / "docs" / "guide" / "own-drills.md").read_text()
-    schema = json_schema()
-    fields = [*schema["properties"], *schema["$defs"]["FileFault"]["properties"]]
-    assert [name for name in (*fields, *USES) if f"`{name}`" not in guide and f"`fault.{name}`" not in guide] == []
+    assert [name for name in json_schema()["properties"] if f"`{name}`" not in guide] == []

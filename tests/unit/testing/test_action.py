@@ -6,7 +6,7 @@ import subprocess
 import pytest
 import yaml
 
-from topologies.commands.run import FAULTS
+from topologies.drills.script.fault_methods import FAULT_NAMES
 from topologies.paths import PROJECT_FOLDER
 
 ACTION = yaml.safe_load((PROJECT_FOLDER / "action.yml").read_text())
@@ -42,4 +42,4 @@ def test_inputs_become_arguments_and_the_exit_code_is_passed_on(tmp_path, inputs
 
 
 def test_it_names_every_fault():
-    assert [name for name in FAULTS if name not in ACTION["inputs"]["fault"]["description"]] == []
+    assert [name for name in FAULT_NAMES if name not in ACTION["inputs"]["fault"]["description"]] == []

@@ -10,7 +10,8 @@ from topologies.commands._command import exit_code
     ("arguments", "code", "sentence"),
     [
         ("cluster -- true", 69, "a sandbox needs Docker, but"),
-        ("cluster --fault crash -- true", 64, "use crash-primary, "),
+        ("cluster --fault explode -- true", 64, "use crash, "),
+        ("cluster --fault switchover-replica -- true", 64, "use crash, "),
         ("empty -- true", 69, "a sandbox needs Docker, but"),
         ("empty --fault switchover -- true", 64, "name a spec file"),
         ("cluster --after 1 -- true", 64, "add for example --fault"),

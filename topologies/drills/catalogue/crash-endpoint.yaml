@@ -1,6 +1,5 @@
 title: Crash of the endpoint
 description: SIGKILL to HAProxy, with the restart policy in force. The nodes go on.
-kind: restart
 topologies: [replication, sentinel]
 fault: {do: kill-endpoint}
 alerts: []   # the fault is over before an alert is due

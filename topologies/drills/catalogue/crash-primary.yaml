@@ -1,6 +1,5 @@
 title: Crash of a primary
 description: SIGKILL to everything in the container of a primary, which stays down until writes are back.
-kind: crash
 topologies: [replication, sentinel, cluster]
 fault: {do: crash, target: primary}
 alerts: [RedisNodeCrashed, RedisFailover]

@@ -1,6 +1,5 @@
 title: Crash of a primary's process
 description: SIGKILL to the server of a primary. A replica takes over at once, and the node returns as a replica.
-kind: restart
 topologies: [sentinel, cluster]
 fault: {do: crash-process, target: primary}
 alerts: [RedisNodeCrashed]

@@ -1,6 +1,5 @@
 title: Crash of a primary that comes back at once
 description: SIGKILL to the server of a primary, with the restart policy in force.
-kind: restart
 topologies: [standalone, replication, sentinel, cluster]
 fault: {do: crash-restart, target: primary}
 alerts: [RedisNodeCrashed]

@@ -1,6 +1,5 @@
 title: Crash of a primary, taken over by hand
 description: SIGKILL to a primary where nobody takes over by itself; a replica is promoted by hand, then the node comes back as its replica.
-kind: crash
 topologies: [replication]
 fault: {do: crash, target: primary}
 alerts: [RedisNodeCrashed]

@@ -1,6 +1,5 @@
 title: Maintenance of a Docker host
 description: All nodes of a machine move to others as `redis-topologies hosts drain` does it, under load, and `resume` brings its share back.
-kind: stop
 topologies: [sentinel, cluster]
 fault: {do: drain-host, target: host}
 alerts: []   # planned work raises no alert

@@ -1,6 +1,5 @@
 title: TLS is switched on
 description: tls is set to preferred and then to required, while clients reconnect constantly and change to TLS at random moments; then the same way back.
-kind: switchover
 topologies: [standalone, replication, sentinel, cluster]
 fault: {do: enable-tls, target: all}
 alerts: []   # planned work raises no alert

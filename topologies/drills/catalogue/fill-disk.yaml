@@ -1,6 +1,5 @@
 title: A full disk
 description: Every free block of a primary's disk is taken, and given back later.
-kind: disk
 topologies: [standalone, replication, sentinel, cluster]
 fault: {do: fill-disk, target: primary}
 alerts: []   # it runs on a temporary copy of the stack, which is not monitored

@@ -1,6 +1,5 @@
 title: A link that flaps
 description: The link of a primary goes down four times for a second, with a second and a half in between.
-kind: partition
 topologies: [standalone, replication, sentinel, cluster]
 fault: {do: flapping, target: primary, times: 4}
 alerts: []   # a failover, and its alert, may or may not come

@@ -1,6 +1,5 @@
 title: A primary that hangs
 description: SIGSTOP to the server of a primary; its connections stay open and nothing is answered.
-kind: hang
 topologies: [replication, sentinel, cluster]
 fault: {do: hang, target: primary}
 alerts: [RedisFailover]

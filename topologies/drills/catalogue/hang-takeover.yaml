@@ -1,6 +1,5 @@
 title: A primary that hangs, taken over by hand
 description: SIGSTOP to a primary where nobody takes over by itself; a replica is promoted by hand, then the node is killed and started.
-kind: hang
 topologies: [replication]
 fault: {do: hang, target: primary}
 alerts: [RedisNodeCrashed]

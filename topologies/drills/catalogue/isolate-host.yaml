@@ -1,6 +1,5 @@
 title: A Docker host without network
 description: All nodes of a machine are cut off from those on others and from the clients, but not from each other.
-kind: partition
 topologies: [sentinel, cluster]
 fault: {do: isolate, target: host}
 alerts: [RedisFailover]

@@ -1,6 +1,5 @@
 title: A primary cut off with some of its clients
 description: A primary and a few clients on one side of the network, everybody else on the other.
-kind: partition
 topologies: [replication, sentinel, cluster]
 fault: {do: isolate, target: primary, clients_inside: true}
 alerts: [RedisFailover]

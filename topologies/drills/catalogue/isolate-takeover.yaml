@@ -1,6 +1,5 @@
 title: A primary cut off with some of its clients, taken over by hand
 description: A primary and a few clients on one side of the network; a replica is promoted by hand and the old primary is told so.
-kind: partition
 topologies: [replication]
 fault: {do: isolate, target: primary, clients_inside: true}
 alerts: []   # the fault is over before an alert is due

@@ -1,6 +1,5 @@
 title: Everything lost
 description: A backup is made under load; then every node is removed with its data, made anew, and restored from the repository.
-kind: data-loss
 topologies: [standalone, replication, sentinel, cluster]
 fault: {do: lose-data, target: all}
 alerts: []   # the restore follows at once, and raises no alert

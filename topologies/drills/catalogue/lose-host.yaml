@@ -1,6 +1,5 @@
 title: Loss of a Docker host
 description: The power of a machine is cut, with all nodes on it; without --power-off, everything in their containers is killed at once.
-kind: crash
 topologies: [replication, sentinel, cluster]
 fault: {do: lose-host, target: host}
 alerts: [RedisHostDown, RedisNodeCrashed]

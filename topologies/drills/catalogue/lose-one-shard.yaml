@@ -1,6 +1,5 @@
 title: One shard lost
 description: A backup is made under load; then every node of one shard is removed with its data, and that shard alone restored.
-kind: data-loss
 topologies: [replication, sentinel, cluster]
 fault: {do: lose-data, target: shard}
 alerts: []   # the restore follows at once, and raises no alert

@@ -1,6 +1,5 @@
 title: Loss of a site
 description: Every node is killed, and the standby is promoted by force; then the site returns as its standby, and is promoted again.
-kind: quorum
 topologies: [standalone, replication, sentinel]
 fault: {do: lose-site, target: all}
 alerts: []   # the fault is over before an alert is due

@@ -1,6 +1,5 @@
 title: Loss of a zone
 description: As lose-host, with all machines of a zone at once.
-kind: crash
 topologies: [replication, sentinel, cluster]
 fault: {do: lose-host, target: zone}
 alerts: [RedisHostDown, RedisNodeCrashed]

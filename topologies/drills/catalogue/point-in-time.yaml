@@ -1,6 +1,5 @@
 title: Everything deleted by mistake
 description: FLUSHALL on every primary; the stack is brought back to the second before it from its archive.
-kind: data-loss
 topologies: [standalone, replication, sentinel, cluster]
 fault: {do: flush, target: primaries}
 alerts: []   # the restore follows at once, and raises no alert

@@ -1,6 +1,5 @@
 title: Power loss
 description: The power of a primary's machine is cut, so that whatever was not synced is lost; it comes back later.
-kind: power-loss
 topologies: [standalone, replication, sentinel, cluster]
 fault: {do: power-loss, target: primary}
 alerts: []   # it runs on a temporary copy of the stack, which is not monitored

@@ -1,6 +1,5 @@
 title: All nodes, one after the other
 description: Every node is restarted as `up` does it, replicas first and each primary after a switchover, while all others are in sync.
-kind: stop
 topologies: [standalone, replication, sentinel, cluster]
 fault: {do: rolling-restart, target: all}
 alerts: []   # planned work raises no alert

@@ -1,6 +1,5 @@
 title: A new certificate authority
 description: The authority is replaced as redis-topologies rotate does it, while clients reconnect constantly and learn of the new one at random moments.
-kind: switchover
 topologies: [standalone, replication, sentinel, cluster]
 fault: {do: rotate-ca, target: all}
 alerts: []   # planned work raises no alert

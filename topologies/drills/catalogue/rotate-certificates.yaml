@@ -1,6 +1,5 @@
 title: New certificates for all nodes
 description: All certificates are replaced as redis-topologies rotate does it, while clients reconnect constantly.
-kind: switchover
 topologies: [standalone, replication, sentinel, cluster]
 fault: {do: rotate-certificates, target: all}
 alerts: []   # planned work raises no alert

@@ -1,6 +1,5 @@
 title: New passwords for all users
 description: All passwords are replaced as redis-topologies rotate does it, while clients reconnect constantly and change to the new one at random moments.
-kind: switchover
 topologies: [standalone, replication, sentinel, cluster]
 fault: {do: rotate-passwords, target: all}
 alerts: []   # planned work raises no alert

@@ -1,6 +1,5 @@
 title: A Docker host is shut down and started
 description: As restart-host, but the machine shuts down cleanly, as under automatic updates.
-kind: stop
 topologies: [sentinel, cluster]
 fault: {do: shut-down-host, target: host}
 alerts: []   # planned work raises no alert

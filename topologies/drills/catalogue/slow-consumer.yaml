@@ -1,6 +1,5 @@
 title: Clients that never read
 description: Clients request large values from a primary, twice as much as its memory, and never read the replies. The server must survive.
-kind: slow
 topologies: [standalone, replication, sentinel, cluster]
 fault: {do: slow-consumer, target: primary}
 alerts: [RedisSlowConsumer]

@@ -1,18 +1,17 @@
 """Somebody deletes everything by mistake; the archive brings back the state of the second before."""
 
 import time
-from collections.abc import Callable, Sequence
-from typing import Any, ClassVar, TypeVar
+from collections.abc import Callable, Mapping
+from typing import Any, TypeVar
 
-from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.data_loss import run_script
-from topologies.drills.faults.fault import Fault, Traits, wait_for
+from topologies.drills.faults.fault import Declaration, Fault, Traits, wait_for
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.errors import ToolkitError
 from topologies.remedies import advised, joined
 from topologies.servers.node_connections import Fleet, Link
 from topologies.servers.replies import info_fields, text
-from topologies.stack.inventory import Access, Inventory, NodeEntry
+from topologies.stack.inventory import Inventory
 from topologies.stack.stack import origin_of
 
 ARCHIVE_SECONDS = 180.0
@@ -23,22 +22,19 @@ T = TypeVar("T")
 class Flush(Fault):
     """FLUSHALL on every primary by the administrator; healed by `redis-topologies archive restore --at` the second before it."""
 
-    name: ClassVar[str] = "flush"
-    traits: ClassVar[Traits] = Traits(needs_pulumi=True, moves_slots=True)
-    makes_backup: ClassVar[bool] = True
+    declaration = Declaration("flush", kind="data-loss")
+    traits = Traits(needs_pulumi=True, moves_slots=True)
+    makes_backup = True
+
+    _second = 0
+    _flushes_before: Mapping[str, int] = {}
+    _is_flushed = False
 
     @classmethod
     def misfit(cls, drill: str, inventory: Inventory) -> str | None:
         if not inventory.declared.backup.point_in_time:
             return f"{drill} needs an archive, and {inventory.stack} has none; set backup.point_in_time to true"
         return None
-
-    def __init__(self, containers: StackContainers, targets: Sequence[NodeEntry], access: Access) -> None:
-        super().__init__(containers, targets)
-        self._access = access
-        self._second = 0
-        self._flushes_before: dict[str, int] = {}
-        self._is_flushed = False
 
     def prepare(self) -> None:
         """Wait until the archive has what is there now. While it is interrupted, nothing may be deleted."""
@@ -52,7 +48,7 @@ class Flush(Fault):
         )
 
     def _last_archived_second(self) -> int:
-        return max((high for _, high in run_script(origin_of(self._access), "archive", "ranges")["all"]), default=0)
+        return max((high for _, high in run_script(origin_of(self.access), "archive", "ranges")["all"]), default=0)
 
     def make_backup(self) -> str:
         """Choose the second to restore: the first one that has ended on the clocks of all servers."""
@@ -69,7 +65,7 @@ class Flush(Fault):
         return list(self._ask_all(second).values())
 
     def _ask_all(self, question: Callable[[Link], T]) -> dict[str, T]:
-        with Fleet(self._access, self.targets) as fleet:
+        with Fleet(self.access, self.targets) as fleet:
             answers = fleet.each(question)
         failures = [advised(f"{name}: ", answer) for name, answer in answers.items() if isinstance(answer, ToolkitError)]
         if failures:
@@ -104,7 +100,7 @@ class Flush(Fault):
         began = time.monotonic()
         self._await_in_archive(self._second)
         archived = time.monotonic()
-        restored = run_script(origin_of(self._access), "archive", "restore", "--at", str(self._second), "--accept-loss")
+        restored = run_script(origin_of(self.access), "archive", "restore", "--at", str(self._second), "--accept-loss")
         self._is_flushed = False
         sources = ", ".join(f"shard {shard} from {node}" for shard, node in restored["sources"].items())
         return (

@@ -2,19 +2,18 @@
 
 import json
 import subprocess
-from collections.abc import Sequence
-from typing import Any, ClassVar
+from functools import cached_property
+from typing import Any
 
 from topologies.backup.restore.digest_check import not_compared
-from topologies.drills.faults.containers import StackContainers
-from topologies.drills.faults.fault import Traits
+from topologies.drills.faults.fault import Declaration, Traits
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.drills.faults.node_loss import RemoveNode
 from topologies.drills.faults.process import ensure_all_running
 from topologies.drills.faults.repository_damage import RepositoryDamage
 from topologies.drills.judge.objectives import backup_objectives
 from topologies.spec.fields.backup import REST
-from topologies.stack.inventory import Access, Inventory, NodeEntry
+from topologies.stack.inventory import Inventory
 from topologies.stack.stack import Stack, origin_of
 from topologies.util.byte_sizes import format_bytes
 from topologies.util.plural import plural
@@ -48,10 +47,13 @@ class LoseData(RemoveNode):
     Whatever was acknowledged before the backup was requested must be there again.
     """
 
-    name: ClassVar[str] = "lose-data"
-    traits: ClassVar[Traits] = Traits(needs_pulumi=True, moves_slots=True)
-    makes_backup: ClassVar[bool] = True
-    redundancy_includes_healing: ClassVar[bool] = False
+    declaration = Declaration("lose-data", kind="data-loss")
+    traits = Traits(needs_pulumi=True, moves_slots=True)
+    makes_backup = True
+    redundancy_includes_healing = False
+
+    _backup = ""
+    _is_lost = False
 
     @classmethod
     def misfit(cls, drill: str, inventory: Inventory) -> str | None:
@@ -60,13 +62,8 @@ class LoseData(RemoveNode):
             return f"{drill} judges backup.objectives, and {inventory.stack} has none; set rpo_seconds and rto_seconds there"
         return None
 
-    def __init__(self, containers: StackContainers, targets: Sequence[NodeEntry], access: Access) -> None:
-        super().__init__(containers, targets, access)
-        self._backup = ""
-        self._is_lost = False
-
     def make_backup(self) -> str:
-        backup = run_script(origin_of(self._access), "backup", "create")
+        backup = run_script(origin_of(self.access), "backup", "create")
         self._backup = str(backup["id"])
         seconds, size = backup["ended"] - backup["began"], sum(shard["bytes"] for shard in backup["shards"])
         return (
@@ -83,7 +80,7 @@ class LoseData(RemoveNode):
     def heal(self) -> str:
         if not self._is_lost:
             return "nothing was lost"
-        stack = origin_of(self._access)
+        stack = origin_of(self.access)
         restored = run_script(stack, "restore", "--backup", self._backup, "--rebuild", *self._only_lost_shard)
         missing = self.containers.engines.absent(self.targets)
         if missing:
@@ -104,7 +101,9 @@ class CorruptBackup(LoseData):
     The bit is flipped back in the end: the stack goes on using the repository.
     """
 
-    name: ClassVar[str] = "corrupt-backup"
+    declaration = Declaration("corrupt-backup", kind="data-loss")
+
+    _damaged_backup = ""
 
     @classmethod
     def misfit(cls, drill: str, inventory: Inventory) -> str | None:
@@ -115,15 +114,14 @@ class CorruptBackup(LoseData):
             return f"{drill} can only damage a repository in a volume, in a folder or behind a REST server"
         return None
 
-    def __init__(self, containers: StackContainers, targets: Sequence[NodeEntry], access: Access) -> None:
-        super().__init__(containers, targets, access)
-        self._damaged_backup = ""
-        self._damage = RepositoryDamage(containers)
+    @cached_property
+    def _damage(self) -> RepositoryDamage:
+        return RepositoryDamage(self.containers)
 
     def make_backup(self) -> str:
         first = super().make_backup()
         before = self._damage.files()
-        self._damaged_backup = str(run_script(origin_of(self._access), "backup", "create", "--no-digest")["id"])
+        self._damaged_backup = str(run_script(origin_of(self.access), "backup", "create", "--no-digest")["id"])
         new = {name: size for name, size in self._damage.files().items() if name not in before}
         if not new:
             raise FaultFailed(f"backup {self._damaged_backup} added nothing to the repository, so there is nothing to damage")
@@ -144,7 +142,7 @@ class CorruptBackup(LoseData):
     def _expect_refusal(self, script: str, *arguments: str) -> str:
         """The message of a script that must fail because of the damage."""
         try:
-            run_script(origin_of(self._access), script, *arguments)
+            run_script(origin_of(self.access), script, *arguments)
         except FaultFailed as error:
             if any(message in str(error) for message in DAMAGE_MESSAGES):
                 return str(error)

@@ -3,7 +3,7 @@
 import json
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import Any, ClassVar
+from typing import Any
 
 import redis
 from docker.errors import DockerException
@@ -11,11 +11,11 @@ from docker.errors import DockerException
 from topologies.docker.containers.container import ContainerFailed, Mount, run_container
 from topologies.drills.faults import disk_agent
 from topologies.drills.faults.containers import StackContainers
-from topologies.drills.faults.fault import Fault, Traits
+from topologies.drills.faults.fault import Declaration, Fault, Traits
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.drills.faults.process import ensure_all_running, ensure_running
 from topologies.servers.node_connections import node_client
-from topologies.stack.inventory import Access, NodeEntry
+from topologies.stack.inventory import NodeEntry
 from topologies.util.byte_sizes import format_bytes
 
 AGENT = Path(disk_agent.__file__)
@@ -41,15 +41,19 @@ def run_on_disk(containers: StackContainers, node: NodeEntry, command: str) -> A
     return json.loads(output) if output.strip() else None
 
 
-class PowerLoss(Fault):
+class _DiskFault(Fault):
+    traits = Traits(needs_test_disks=True)
+
+    def aim(self, chosen: Sequence[NodeEntry]) -> Sequence[NodeEntry]:
+        return [node for node in chosen if not node.is_sentinel]
+
+
+class PowerLoss(_DiskFault):
     """The power of some nodes is cut: the kernel's memory never reaches their disks. It comes back with `heal`."""
 
-    name: ClassVar[str] = "power-loss"
-    traits: ClassVar[Traits] = Traits(needs_test_disks=True)
+    declaration = Declaration("power-loss", kind="power-loss")
 
-    def __init__(self, containers: StackContainers, targets: Sequence[NodeEntry]) -> None:
-        super().__init__(containers, [node for node in targets if not node.is_sentinel])
-        self._sizes: dict[str, Mapping[str, int]] = {}
+    _sizes: Mapping[str, Mapping[str, int]] = {}
 
     def inject(self) -> str:
         """Freeze the servers first, so that none acknowledges a write after its disk has stopped."""
@@ -78,16 +82,12 @@ def lost_bytes(before: Mapping[str, int], after: Mapping[str, int]) -> dict[str,
     return {name: size - after.get(name, 0) for name, size in sorted(before.items()) if after.get(name, 0) < size}
 
 
-class FillDisk(Fault):
+class FillDisk(_DiskFault):
     """Every free block of the disk is taken."""
 
-    name: ClassVar[str] = "fill-disk"
-    traits: ClassVar[Traits] = Traits(needs_test_disks=True)
+    declaration = Declaration("fill-disk", kind="disk")
 
-    def __init__(self, containers: StackContainers, targets: Sequence[NodeEntry], access: Access) -> None:
-        super().__init__(containers, [node for node in targets if not node.is_sentinel])
-        self._access = access
-        self._started: dict[str, str] = {}
+    _started: Mapping[str, str] = {}
 
     def inject(self) -> str:
         self._started = {node.name: self.containers.state(node)["StartedAt"] for node in self.targets}
@@ -104,7 +104,7 @@ class FillDisk(Fault):
         state = self.containers.state(node)
         if not state["Running"] or state["Restarting"] or state["StartedAt"] != self._started[node.name]:
             return f"{node.name} ended itself"
-        client = node_client(self._access, node, decode_responses=True)
+        client = node_client(self.access, node, decode_responses=True)
         try:
             info: Any = client.info("persistence")
         except redis.RedisError as error:

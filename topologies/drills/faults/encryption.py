@@ -1,18 +1,16 @@
 """Switches TLS on under load, and off again."""
 
 import time
-from collections.abc import Callable, Mapping, Sequence
-from typing import ClassVar
+from collections.abc import Mapping
 
 from topologies.docker.state.update_stack import update_stack
-from topologies.drills.faults.containers import StackContainers
-from topologies.drills.faults.fault import Fault, Traits
+from topologies.drills.faults.fault import Declaration, Fault, Traits
 from topologies.drills.faults.fault_failed import FaultFailed
-from topologies.drills.faults.rotation import RenewLogins, access_after
+from topologies.drills.faults.rotation import access_after
 from topologies.servers.connect import is_redis_at
 from topologies.servers.node_connections import endpoint, plain_endpoint
 from topologies.spec.ports_and_subnets import port_shift
-from topologies.stack.inventory import Access, Inventory, NodeEntry
+from topologies.stack.inventory import Access, Inventory
 from topologies.stack.stack import Stack, origin_of
 
 SETTING = "tls"
@@ -24,9 +22,12 @@ PROBE_SECONDS = 1.0
 class EnableTls(Fault):
     """Sets `tls: preferred`, then `required`, as in docs/guide/tls.md. Healing reverses the steps."""
 
-    name: ClassVar[str] = "enable-tls"
-    traits: ClassVar[Traits] = Traits(needs_pulumi=True, changes_logins=True)
-    no_effects: ClassVar[str] = "nodes were replaced one by one, as planned"
+    declaration = Declaration("enable-tls", kind="switchover")
+    traits = Traits(needs_pulumi=True, changes_logins=True)
+    no_effects = "nodes were replaced one by one, as planned"
+
+    _declared: str | None = None
+    _is_changed = False
 
     @classmethod
     def misfit(cls, drill: str, inventory: Inventory) -> str | None:
@@ -36,20 +37,9 @@ class EnableTls(Fault):
             return f"{drill} keeps the published ports, and {inventory.stack} has so many shards that TLS needs others"
         return None
 
-    def __init__(
-        self, containers: StackContainers, targets: Sequence[NodeEntry], access: Access, renew_logins: RenewLogins,
-        report_progress: Callable[[str], None],
-    ) -> None:  # fmt: skip
-        super().__init__(containers, targets)
-        self._before = self._after = access
-        self._renew_logins = renew_logins
-        self._report_progress = report_progress
-        self._declared: str | None = None
-        self._is_changed = False
-
     @property
     def _stack(self) -> Stack:
-        return origin_of(self._before)
+        return origin_of(self.scene.access)
 
     def prepare(self) -> None:
         self._declared = self._stack.overrides().get(SETTING)
@@ -57,7 +47,7 @@ class EnableTls(Fault):
     def inject(self) -> str:
         self._is_changed = True
         self._switch("preferred")
-        self._move_clients(self._after)
+        self._move_clients(self.access)
         self._switch("required")
         return "TLS was switched on, and plaintext off"
 
@@ -66,17 +56,17 @@ class EnableTls(Fault):
         self._stack.override({SETTING: mode})
         wanted = mode or "off"
         result = update_stack(self._stack, changes={SETTING: wanted})
-        self._report_progress(f"  tls: {wanted}: {result}")
-        self._after = access_after(self._before)
+        self.scene.report_progress(f"  tls: {wanted}: {result}")
+        self.access = access_after(self.scene.access)
 
     def _move_clients(self, access: Access) -> None:
-        self._renew_logins(access, CHANGE_SECONDS)
+        self.scene.renew_logins(access, CHANGE_SECONDS)
         time.sleep(CHANGE_SECONDS + PROBE_SECONDS)
 
     def evidence(self) -> str:
-        nodes = self._after.inventory.nodes
+        nodes = self.access.inventory.nodes
         plain = [node.name for node in nodes if is_redis_at(plain_endpoint(node), PROBE_SECONDS)]
-        silent = [node.name for node in nodes if not is_redis_at(endpoint(node), PROBE_SECONDS, self._after.inventory.ca)]
+        silent = [node.name for node in nodes if not is_redis_at(endpoint(node), PROBE_SECONDS, self.access.inventory.ca)]
         if plain or silent:
             raise FaultFailed(f"{', '.join(plain) or 'none'} accepts plaintext, {', '.join(silent) or 'none'} no TLS")
         return "every node accepts TLS and refuses plaintext"
@@ -86,16 +76,16 @@ class EnableTls(Fault):
 
         Without a replica there is no switchover, so clients are meant to notice the restart.
         """
-        return {} if self._before.inventory.replicas else None
+        return {} if self.scene.access.inventory.replicas else None
 
     def current_access(self, _access: Access) -> Access:
-        return self._after
+        return self.access
 
     def heal(self) -> str:
         if not self._is_changed:
             return "nothing to heal: TLS is not on"
         self._switch("preferred")
-        self._move_clients(self._before)
+        self._move_clients(self.scene.access)
         self._switch(self._declared)
         self._is_changed = False
         return "TLS is off again"

@@ -1,11 +1,11 @@
 """The containers of a stack's endpoint as targets of faults."""
 
-from collections.abc import Collection
-from typing import ClassVar
+from collections.abc import Collection, Sequence
 
 from topologies.drills.faults.containers import StackContainers
-from topologies.drills.faults.fault import Traits
-from topologies.drills.faults.process import Kill
+from topologies.drills.faults.fault import Declaration, Traits
+from topologies.drills.faults.plan import FORMER_NAMES
+from topologies.drills.faults.process import CrashRestart
 from topologies.stack.inventory import Inventory, NodeEntry
 
 
@@ -23,13 +23,19 @@ def endpoints_as_nodes(containers: StackContainers, hosts: Collection[str] | Non
     return found
 
 
-class KillEndpoint(Kill):
+class KillEndpoint(CrashRestart):
     """SIGKILL to the endpoint that the drill's clients use."""
 
-    traits: ClassVar[Traits] = Traits()
+    declaration = Declaration("kill-endpoint", kind="restart")
+    traits = Traits()
 
-    def __init__(self, containers: StackContainers) -> None:
-        super().__init__(containers, endpoints_as_nodes(containers, [containers.inventory.helper_host]))
+    @property
+    def name(self) -> str:
+        """Reports have always shown it under the name of its base."""
+        return FORMER_NAMES[CrashRestart.declaration.name]
+
+    def aim(self, _chosen: Sequence[NodeEntry]) -> Sequence[NodeEntry]:
+        return endpoints_as_nodes(self.containers, [self.containers.inventory.helper_host])
 
     @classmethod
     def misfit(cls, drill: str, inventory: Inventory) -> str | None:

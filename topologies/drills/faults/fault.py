@@ -1,18 +1,26 @@
 """What every fault is made of."""
 
+import logging
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import ClassVar
+from functools import cached_property
+from typing import ClassVar, NoReturn
 
 from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.fault_failed import FaultFailed
+from topologies.drills.faults.plan import FORMER_NAMES, FaultPlan
+from topologies.drills.faults.power_switch import PowerSwitch
 from topologies.remedies import Message
-from topologies.stack.inventory import Access, Inventory, NodeEntry
+from topologies.spec.failover_time import FaultKind
+from topologies.stack.inventory import Access, Inventory, NodeEntry, Topology
+from topologies.util.progress import Report
 from topologies.util.waiting import Deadline
 
 POLL_SECONDS = 0.02
 EVIDENCE_SECONDS = 5.0
+
+log = logging.getLogger(__name__)
 
 
 def wait_for(what: str, look: Callable[[], str | None], seconds: float = EVIDENCE_SECONDS) -> str:
@@ -22,6 +30,22 @@ def wait_for(what: str, look: Callable[[], str | None], seconds: float = EVIDENC
         if not deadline.pause():
             raise FaultFailed(f"{what} was not seen within {seconds:g} s")
     return found
+
+
+@dataclass(frozen=True)
+class Declaration:
+    """A row of the table of faults. The schema of a drill file and the manual's table are derived from it."""
+
+    name: str
+    kind: FaultKind
+    """The guarantee that applies when it hits a primary. A drill of the catalogue can name another one."""
+    summary: str = ""
+    """What happens, for the manual. Only a fault with a summary can be used in a user's file, with the limits below."""
+    options: tuple[str, ...] = ()
+    """The fields of `PublicOptions` that it uses."""
+    topologies: tuple[Topology, ...] = ("standalone", "replication", "sentinel", "cluster")
+    default_target: str = "primary"
+    needs_one_primary: bool = False
 
 
 @dataclass(frozen=True)
@@ -54,6 +78,35 @@ class Traits:
     """The stack must recover without a command, so its spreaders act during the drill."""
 
 
+def _without_clients(*_arguments: object) -> NoReturn:
+    raise FaultFailed("this fault needs the clients of a drill")
+
+
+@dataclass(frozen=True)
+class Scene:
+    """The stack that a fault hits, and the drill around it."""
+
+    access: Access
+    report_progress: Report = log.info
+    other_side: Sequence[str] = ()
+    """The addresses from which a network fault cuts its targets off. Default: all other nodes, and the drill's clients."""
+    clients_in_network: bool = False
+    """Whether the drill's clients run in the stack's network, and not on this machine."""
+    has_host_clients: bool = False
+    """Whether the user's command (--with) runs. It is always on this machine."""
+    probe_key: Callable[[int], str] = _without_clients
+    """Returns an unused key of a shard."""
+    renew_logins: Callable[[Access, float], None] = _without_clients
+    """Gives the clients new passwords and certificates; each switches at a random moment within the given seconds."""
+    power: PowerSwitch | None = None
+    is_taken_over: bool = False
+    """Whether a replica is promoted by hand before the heal."""
+
+    @cached_property
+    def containers(self) -> StackContainers:
+        return StackContainers(self.access.inventory)
+
+
 class Fault(ABC):
     """A fault on some nodes. The order is `prepare`, `inject`, `evidence`, `heal`; `heal` may come at any time, several times.
 
@@ -62,22 +115,35 @@ class Fault(ABC):
     of the stack (provisioning), not of the drill. `no_effects`: what a report says when there are no `unwanted_effects`.
     """
 
-    name: ClassVar[str]
+    declaration: ClassVar[Declaration]
     traits: ClassVar[Traits] = Traits()
     makes_backup: ClassVar[bool] = False
     redundancy_includes_healing: ClassVar[bool] = False
     no_effects: ClassVar[str] = "no failover and no full copy of the data"
 
-    def __init__(self, containers: StackContainers, targets: Sequence[NodeEntry]) -> None:
-        if not targets:
-            raise FaultFailed(f"{self.name} has no target")
-        self.containers = containers
-        self.targets = tuple(targets)
+    def __init__(self, scene: Scene, targets: Sequence[NodeEntry], plan: FaultPlan | None = None) -> None:
+        self.scene = scene
+        self.containers = scene.containers
+        self.access = scene.access
+        """A fault that changes passwords, certificates or hosts replaces it; that of the scene stays."""
+        self.plan = plan or FaultPlan(do=self.declaration.name)
+        self.targets = tuple(self.aim(targets))
+        if not self.targets:
+            raise FaultFailed(f"{self.declaration.name} has no target")
+
+    def aim(self, chosen: Sequence[NodeEntry]) -> Sequence[NodeEntry]:
+        """What the fault hits when the drill has chosen these nodes."""
+        return chosen
 
     @classmethod
     def misfit(cls, _drill: str, _inventory: Inventory) -> str | Message | None:
         """Why the drill of this name cannot inject the fault into a stack, or None if it can."""
         return None
+
+    @property
+    def name(self) -> str:
+        """The name of the fault in a report."""
+        return FORMER_NAMES.get(self.declaration.name, self.declaration.name)
 
     @property
     def names(self) -> tuple[str, ...]:

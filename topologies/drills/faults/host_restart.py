@@ -1,14 +1,11 @@
 """A Docker host restarts, and nobody gives a command: the stack must get ready for the next loss by itself."""
 
-from collections.abc import Sequence
-from typing import ClassVar
-
 from topologies.docker.containers.node_containers import uptime_seconds
 from topologies.docker.engine.docker_client import docker_client
-from topologies.drills.faults.containers import StackContainers
-from topologies.drills.faults.fault import Traits
+from topologies.drills.faults.fault import Declaration, Traits
 from topologies.drills.faults.fault_failed import FaultFailed
-from topologies.drills.faults.host_loss import BOOT_SECONDS, POLL_SECONDS, SWITCH_SECONDS, LoseHost, PowerSwitch
+from topologies.drills.faults.host_loss import BOOT_SECONDS, POLL_SECONDS, LoseHost
+from topologies.drills.faults.power_switch import SWITCH_SECONDS
 from topologies.drills.faults.process import Stop
 from topologies.errors import Unreachable
 from topologies.health.diagnosing.guarantees import host_loss_problems
@@ -16,8 +13,7 @@ from topologies.health.diagnosing.problems import shape_problems
 from topologies.health.observing.observation import observe_stack
 from topologies.remedies import Message, Remedy, advised
 from topologies.spreader.steadiness import FLAP_SECONDS
-from topologies.stack.inventory import Access, Inventory, NodeEntry
-from topologies.util.progress import Report
+from topologies.stack.inventory import Inventory
 from topologies.util.waiting import Deadline, retry
 
 SPREAD_SECONDS = 30.0
@@ -29,10 +25,8 @@ NEVER = "0001-"
 class RestartHost(LoseHost):
     """A power cut. With a switch, the heal only turns the power on. Without one, the drill starts the containers."""
 
-    name: ClassVar[str] = "restart-host"
-    traits: ClassVar[Traits] = Traits(
-        ends_servers=True, hits_endpoints=True, needs_replica=True, uses_power_switch=True, heals_itself=True
-    )
+    declaration = Declaration("restart-host", kind="crash")
+    traits = Traits(ends_servers=True, hits_endpoints=True, needs_replica=True, uses_power_switch=True, heals_itself=True)
 
     @classmethod
     def misfit(cls, drill: str, inventory: Inventory) -> str | Message | None:
@@ -40,12 +34,6 @@ class RestartHost(LoseHost):
             turn_on = Remedy.UP(inventory.stack, "--set", "healing.spread=true")
             return advised(f"{drill} needs spreaders, and {inventory.stack} has none", turn_on)
         return None
-
-    def __init__(
-        self, containers: StackContainers, targets: Sequence[NodeEntry], power: PowerSwitch | None, access: Access, report: Report
-    ) -> None:
-        super().__init__(containers, targets, power)
-        self._access, self._report = access, report
 
     def prepare(self) -> None:
         """Wait until a further failure of this host does not count as flapping."""
@@ -61,10 +49,10 @@ class RestartHost(LoseHost):
 
     def heal(self) -> str:
         """The second call, at the end of the repetition, also starts what Docker has left stopped."""
-        if self._power is None or not self._is_off:
+        if self.scene.power is None or not self._is_off:
             return super().heal()
         (host,) = self._hosts
-        self._power.press(self._power.on, host)
+        self.scene.power.press(self.scene.power.on, host)
         self._is_off = False
         address = self.containers.inventory.engine_address(host)
         retry(f"{host} to boot", lambda: docker_client(address).close(), BOOT_SECONDS, POLL_SECONDS, on=(Unreachable,))
@@ -72,12 +60,12 @@ class RestartHost(LoseHost):
         return f"the power of {host} is on again"
 
     def await_self_healing(self) -> str | None:
-        inventory = self._access.inventory
+        inventory = self.access.inventory
         deadline = Deadline("a safe layout", inventory.declared.healing.steady_seconds + SPREAD_SECONDS, POLL_SECONDS)
         while True:
-            observation = observe_stack(self._access)
+            observation = observe_stack(self.access)
             if not (problems := [*shape_problems(observation, inventory), *host_loss_problems(observation, inventory)]):
-                self._report(
+                self.scene.report_progress(
                     f"  the stack survives the loss of any host again, {deadline.elapsed:.0f} s after all nodes were back"
                 )
                 return None
@@ -88,7 +76,7 @@ class RestartHost(LoseHost):
 class ShutDownHost(RestartHost):
     """A clean shutdown, in which the primaries hand over."""
 
-    name: ClassVar[str] = "shut-down-host"
+    declaration = Declaration("shut-down-host", kind="stop")
 
     def inject(self) -> str:
-        return super().inject() if self._power else Stop(self.containers, self.targets).inject()
+        return super().inject() if self.scene.power else Stop(self.scene, self.targets).inject()

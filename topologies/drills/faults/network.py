@@ -7,18 +7,20 @@ rules belong to the namespace: they outlive the helper, and `heal` finds them th
 import contextlib
 from collections.abc import Iterable, Sequence
 from ipaddress import ip_network
-from typing import ClassVar, Literal
 
 from docker.errors import APIError
 
 from topologies.docker.containers.container import TEMPORARY, remove_container, start_container
 from topologies.docker.containers.node_containers import TRIES, run_script
 from topologies.drills.faults.containers import StackContainers
-from topologies.drills.faults.fault import Fault, Traits
+from topologies.drills.faults.endpoints import endpoints_as_nodes
+from topologies.drills.faults.fault import Declaration, Fault, Scene, Traits
 from topologies.drills.faults.fault_failed import FaultFailed
+from topologies.drills.faults.plan import Direction, FaultPlan
+from topologies.drills.load.client_containers import MAIN_OCTET, as_node, cut_off_container
 from topologies.servers.node_connections import Fleet
 from topologies.servers.timeouts import Timeouts
-from topologies.stack.inventory import Access, NodeEntry
+from topologies.stack.inventory import NodeEntry
 
 CHAIN_IN, CHAIN_OUT = "REDIS-DRILL-IN", "REDIS-DRILL-OUT"
 DEVICE = "eth0"
@@ -27,7 +29,7 @@ LARGE_REQUEST = ("ECHO", "x" * 8192)
 """Its reply exceeds the burst size of a slow link."""
 PROBE_TIMEOUTS = Timeouts(connect_seconds=0.1, command_seconds=0.1)
 PROBE_PACKETS = 20
-Direction = Literal["both", "in", "out"]
+GATEWAY_OCTET = 1
 
 CLEAN = f"""
 for hook in INPUT:{CHAIN_IN} OUTPUT:{CHAIN_OUT}; do
@@ -141,8 +143,8 @@ def flap_script(others: Sequence[str], times: int, down: float = FLAP_DOWN_SECON
 class NetworkFault(Fault):
     """Keeps one helper per target, so that rules take effect at once and on all targets at the same time."""
 
-    def __init__(self, containers: StackContainers, targets: Sequence[NodeEntry]) -> None:
-        super().__init__(containers, targets)
+    def __init__(self, scene: Scene, targets: Sequence[NodeEntry], plan: FaultPlan | None = None) -> None:
+        super().__init__(scene, targets, plan)
         self._helpers: dict[str, NetworkHelper] = {}
 
     def prepare(self) -> None:
@@ -187,60 +189,72 @@ class _DroppedPackets(NetworkFault):
         return self.for_each_target("a dropped packet", dropped)
 
 
-class Partition(_DroppedPackets):
-    """The targets are cut off from `others` (addresses of nodes and clients), but not from each other.
+class _CutLink(_DroppedPackets):
+    """The targets are cut off from the other side, but not from each other."""
 
-    `direction` `in`: they receive nothing but can send. `out`: they receive but cannot send.
-    """
+    _others: Sequence[str] = ()
 
-    name: ClassVar[str] = "partition"
-    traits: ClassVar[Traits] = Traits(hits_endpoints=True)
+    def prepare(self) -> None:
+        self._others = self.scene.other_side or self._everybody_else()
+        super().prepare()
 
-    def __init__(
-        self, containers: StackContainers, targets: Sequence[NodeEntry], others: Sequence[str], direction: Direction = "both"
-    ) -> None:
-        super().__init__(containers, targets)
-        if not others:
-            raise FaultFailed("a partition needs somebody on the other side")
-        self._others = tuple(others)
-        self._direction: Direction = direction
+    def _everybody_else(self) -> list[str]:
+        """Clients on this machine appear under the gateway of the stack's network."""
+        inventory = self.access.inventory
+        servers = [*inventory.nodes, *endpoints_as_nodes(self.containers)]
+        addresses = [node.address for node in servers if node.name not in self.names]
+        if self.scene.clients_in_network:
+            addresses.append(inventory.network.address(MAIN_OCTET))
+        if self.scene.has_host_clients or not self.scene.clients_in_network:
+            addresses.append(inventory.network.address(GATEWAY_OCTET))
+        return addresses
+
+
+class Isolate(_CutLink):
+    """A partition. With `direction: in`, the targets receive nothing but can send; with `out`, they receive but cannot send."""
+
+    declaration = Declaration(
+        "isolate",
+        kind="partition",
+        summary="all packets between the target and everybody else are dropped",
+        options=("direction",),
+    )
+    traits = Traits(hits_endpoints=True)
+
+    def aim(self, chosen: Sequence[NodeEntry]) -> Sequence[NodeEntry]:
+        if self.plan.clients_inside:
+            return [*chosen, as_node(cut_off_container(self.access.inventory), chosen[0])]
+        return chosen
 
     def inject(self) -> str:
-        self.run_everywhere(apply_script(drop_rules(self._others, self._direction)))
-        what = {"both": "cut off from", "in": "receive nothing from", "out": "can send nothing to"}[self._direction]
+        self.run_everywhere(apply_script(drop_rules(self._others, self.plan.direction)))
+        what = {"both": "cut off from", "in": "receive nothing from", "out": "can send nothing to"}[self.plan.direction]
         return f"{', '.join(self.names)} {what} {len(self._others)} addresses"
 
     def _probe(self, node: NodeEntry) -> None:
         self.helper(node).run(probe_script(self._others[0]))
 
 
-class FlappingLink(_DroppedPackets):
+class FlappingLink(_CutLink):
     """The link goes down and up several times: too short to be sure of anything, long enough to hurt."""
 
-    name: ClassVar[str] = "flapping"
-
-    def __init__(self, containers: StackContainers, targets: Sequence[NodeEntry], others: Sequence[str], times: int) -> None:
-        super().__init__(containers, targets)
-        self._others = tuple(others)
-        self._times = times
+    declaration = Declaration(
+        "flapping", kind="partition", summary="the link goes down for a second, again and again", options=("times",)
+    )
 
     def inject(self) -> str:
-        self.run_everywhere(flap_script(self._others, self._times))
-        return f"the link of {', '.join(self.names)} was down {self._times} times for {FLAP_DOWN_SECONDS:g} s"
+        self.run_everywhere(flap_script(self._others, self.plan.times))
+        return f"the link of {', '.join(self.names)} was down {self.plan.times} times for {FLAP_DOWN_SECONDS:g} s"
 
 
 class PacketLoss(_DroppedPackets):
     """A share of all packets of the targets is lost, in both directions."""
 
-    name: ClassVar[str] = "loss"
-
-    def __init__(self, containers: StackContainers, targets: Sequence[NodeEntry], share: float) -> None:
-        super().__init__(containers, targets)
-        self._share = share
+    declaration = Declaration("packet-loss", kind="slow", summary="some packets are dropped", options=("share",))
 
     def inject(self) -> str:
-        self.run_everywhere(apply_script(drop_rules((), "both", self._share)))
-        return f"{self._share:.0%} of all packets of {', '.join(self.names)} are lost"
+        self.run_everywhere(apply_script(drop_rules((), "both", self.plan.share)))
+        return f"{self.plan.share:.0%} of all packets of {', '.join(self.names)} are lost"
 
     def _probe(self, node: NodeEntry) -> None:
         self.helper(node).run(probe_script(node.address))
@@ -249,16 +263,11 @@ class PacketLoss(_DroppedPackets):
 class SlowLink(NetworkFault):
     """What the targets send is limited to `kilobits` per second."""
 
-    name: ClassVar[str] = "slow-link"
-
-    def __init__(self, containers: StackContainers, targets: Sequence[NodeEntry], access: Access, kilobits: int) -> None:
-        super().__init__(containers, targets)
-        self._access = access
-        self._kilobits = kilobits
+    declaration = Declaration("slow-link", kind="slow", summary="the target may send only so much", options=("kilobits",))
 
     def inject(self) -> str:
-        self.run_everywhere(f"tc qdisc replace dev {DEVICE} root tbf rate {self._kilobits}kbit burst 32kbit latency 400ms")
-        return f"{', '.join(self.names)} may send {self._kilobits} kbit/s"
+        self.run_everywhere(f"tc qdisc replace dev {DEVICE} root tbf rate {self.plan.kilobits}kbit burst 32kbit latency 400ms")
+        return f"{', '.join(self.names)} may send {self.plan.kilobits} kbit/s"
 
     def evidence(self) -> str:
         def limited(node: NodeEntry) -> str | None:
@@ -275,5 +284,5 @@ class SlowLink(NetworkFault):
 
     def _request_large_reply(self, node: NodeEntry) -> None:
         """A light load stays below the limit. The request is expected to time out."""
-        with Fleet(self._access, [node], timeouts=PROBE_TIMEOUTS) as fleet:
+        with Fleet(self.access, [node], timeouts=PROBE_TIMEOUTS) as fleet:
             fleet.each(lambda link: link.ask(*LARGE_REQUEST))

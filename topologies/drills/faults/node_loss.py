@@ -2,7 +2,6 @@
 
 import contextlib
 from collections.abc import Sequence
-from typing import ClassVar
 
 from docker.errors import APIError, NotFound
 
@@ -10,8 +9,9 @@ from topologies.backup.docker_objects import agent_container, file_server_contai
 from topologies.docker.state.update_stack import update_stack
 from topologies.docker.volumes.data_volumes import delete_volume
 from topologies.drills.faults.containers import StackContainers
-from topologies.drills.faults.fault import Fault, Traits
+from topologies.drills.faults.fault import Declaration, Fault, Scene, Traits
 from topologies.drills.faults.fault_failed import FaultFailed
+from topologies.drills.faults.plan import FaultPlan
 from topologies.drills.faults.process import ensure_all_running
 from topologies.remedies import Remedy
 from topologies.stack.inventory import Access, Inventory, NodeEntry
@@ -47,17 +47,16 @@ def advice_for_empty_shards(inventory: Inventory, lost: Sequence[NodeEntry]) -> 
 class RemoveNode(Fault):
     """Container and data volume are removed, as if the machine never came back. Healed by `pulumi up --refresh`."""
 
-    name: ClassVar[str] = "remove"
-    traits: ClassVar[Traits] = Traits(ends_servers=True, needs_replica=True, needs_pulumi=True)
-    redundancy_includes_healing: ClassVar[bool] = True
+    declaration = Declaration("remove", kind="power-loss")  # nobody resets connections to its address, or answers new ones
+    traits = Traits(ends_servers=True, needs_replica=True, needs_pulumi=True)
+    redundancy_includes_healing = True
 
-    def __init__(self, containers: StackContainers, targets: Sequence[NodeEntry], access: Access) -> None:
-        super().__init__(containers, targets)
-        self._access = access
+    def __init__(self, scene: Scene, targets: Sequence[NodeEntry], plan: FaultPlan | None = None) -> None:
+        super().__init__(scene, targets, plan)
         self._volumes: dict[str, str] = {}
 
     def prepare(self) -> None:
-        origin_of(self._access)  # only Pulumi can heal this fault
+        origin_of(self.access)  # only Pulumi can heal this fault
         for node in self.targets:
             mounts = self.containers.of(node).attrs["Mounts"]
             volume = next((str(mount["Name"]) for mount in mounts if mount.get("Destination") == "/data"), None)
@@ -99,6 +98,6 @@ class RemoveNode(Fault):
         )
 
     def heal(self) -> str:
-        created = create_missing_nodes(self._access, self.containers, self.targets)
+        created = create_missing_nodes(self.access, self.containers, self.targets)
         ensure_all_running(self.containers, self.targets)
         return created or "all containers are there"

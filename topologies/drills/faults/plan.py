@@ -2,73 +2,52 @@
 
 from typing import Literal
 
-from pydantic import BaseModel, ConfigDict, Field, field_validator
+from pydantic import BaseModel, ConfigDict, Field, field_serializer, field_validator
 
-Action = Literal[
-    "kill",
-    "kill-held",
-    "hang",
-    "stop",
-    "partition",
-    "loss",
-    "slow-link",
-    "flapping",
-    "slow-consumer",
-    "switchover",
-    "reshard",
-    "remove",
-    "rolling-restart",
-    "power-loss",
-    "fill-disk",
-    "lose-data",
-    "corrupt-backup",
-    "flush",
-    "rotate-passwords",
-    "rotate-certificates",
-    "rotate-ca",
-    "enable-tls",
-    "lose-host",
-    "drain-host",
-    "kill-endpoint",
-    "lose-site",
-    "kill-process",
-    "restart-host",
-    "shut-down-host",
-]
-"""`topologies.drills.faults.create` has a fault for each."""
-PLAIN_NAMES: dict[str, Action] = {
+Direction = Literal["both", "in", "out"]
+FORMER_NAMES = {
     "crash": "kill-held",
     "crash-restart": "kill",
     "crash-process": "kill-process",
     "isolate": "partition",
     "packet-loss": "loss",
 }
-"""Files use these names. Reports and `drill list --json` keep those of earlier releases."""
+"""Reports and `drill list --json` keep the names that these faults had in earlier releases."""
+CURRENT_NAMES = {former: name for name, former in FORMER_NAMES.items()}
 
 
-class FaultPlan(BaseModel):
+class PublicOptions(BaseModel):
+    """The options that a user's file can set. The declaration of a fault names those that it uses."""
+
+    model_config = ConfigDict(frozen=True, extra="forbid")
+
+    direction: Direction = Field("both", description="which packets of the target are dropped")
+    share: float = Field(0.3, gt=0, lt=1, description="the share of packets that is lost")
+    kilobits: int = Field(256, ge=8, description="how much the target may send per second")
+    times: int = Field(4, ge=1, le=20, description="how often the link goes down")
+
+
+class FaultPlan(PublicOptions):
     """What is done to which nodes; `topologies.drills.faults.targets` explains `target`.
 
     A partition takes `companions` replicas of the target's shard to its side, and some clients if `clients_inside` is set.
     """
 
-    model_config = ConfigDict(frozen=True, extra="forbid")
-
-    do: Action
+    do: str
     target: str = "primary"
     companions: int = Field(0, ge=0)
     clients_inside: bool = False
-    direction: Literal["both", "in", "out"] = "both"
-    share: float = Field(0.3, gt=0, lt=1)
-    kilobits: int = Field(256, ge=8)
     megabytes: int = Field(256, ge=64, le=4096)
-    times: int = Field(4, ge=1, le=20)
     grace_seconds: float = Field(10, ge=0, le=60)
 
-    @field_validator("do", mode="before")
+    @field_validator("do")
     @classmethod
-    def _from_plain_name(cls, name: object) -> object:
-        return PLAIN_NAMES.get(name, name) if isinstance(name, str) else name
+    def _read_former_name(cls, name: str) -> str:
+        return CURRENT_NAMES.get(name, name)
+
+    @field_serializer("do")
+    def _write_former_name(self, name: str) -> str:
+        return FORMER_NAMES.get(name, name)
 
     @property
     def hits_machines(self) -> bool:

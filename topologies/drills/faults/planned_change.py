@@ -1,10 +1,8 @@
 """Planned changes, treated as faults: they must cost next to nothing."""
 
-from collections.abc import Callable, Mapping, Sequence
-from typing import ClassVar
+from collections.abc import Mapping
 
-from topologies.drills.faults.containers import StackContainers
-from topologies.drills.faults.fault import Fault, Traits
+from topologies.drills.faults.fault import Declaration, Fault, Traits
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.health.observing.observation import observe_fleet
 from topologies.health.observing.slots import ClusterSlots, cluster_slots
@@ -13,22 +11,24 @@ from topologies.operations.reshard.proposal import Unfinished, propose
 from topologies.operations.switchover import Switched, switchover
 from topologies.servers.node_connections import Fleet
 from topologies.servers.replies import format_slots, ranges_of
-from topologies.stack.inventory import Access, NodeEntry
 from topologies.util.plural import plural
 
 
 class Switchover(Fault):
     """What `redis-topologies switchover` does; the evidence is the confirmation by ROLE on both sides."""
 
-    name: ClassVar[str] = "switchover"
+    declaration = Declaration(
+        "switchover",
+        kind="switchover",
+        summary="a replica becomes primary, as planned",
+        topologies=("replication", "sentinel", "cluster"),
+        needs_one_primary=True,
+    )
 
-    def __init__(self, containers: StackContainers, targets: Sequence[NodeEntry], access: Access) -> None:
-        super().__init__(containers, targets)
-        self._access = access
-        self._result: Switched | None = None
+    _result: Switched | None = None
 
     def inject(self) -> str:
-        self._result = switchover(self._access, shard=self.targets[0].shard)
+        self._result = switchover(self.access, shard=self.targets[0].shard)
         return f"{self._result.new} takes over shard {self._result.shard} from {self._result.old}"
 
     def evidence(self) -> str:
@@ -46,28 +46,28 @@ class Reshard(Fault):
     `heal` moves the slots back, also after a move that was interrupted.
     """
 
-    name: ClassVar[str] = "reshard"
-    traits: ClassVar[Traits] = Traits(moves_slots=True)
+    declaration = Declaration(
+        "reshard",
+        kind="switchover",
+        summary="all slots of a shard move away, and the heal moves them back",
+        topologies=("cluster",),
+        needs_one_primary=True,
+    )
+    traits = Traits(moves_slots=True)
 
-    def __init__(
-        self, containers: StackContainers, targets: Sequence[NodeEntry], access: Access, report_progress: Callable[[str], None]
-    ) -> None:
-        super().__init__(containers, targets)
-        self._access = access
-        self._report_progress = report_progress
-        self._owners_before: Mapping[int, str] = {}
-        self._moved: frozenset[int] = frozenset()
+    _owners_before: Mapping[int, str] = {}
+    _moved: frozenset[int] = frozenset()
 
     def _cluster(self) -> ClusterSlots:
-        inventory = self._access.inventory
-        with Fleet(self._access, inventory.data_nodes) as fleet:
+        inventory = self.access.inventory
+        with Fleet(self.access, inventory.data_nodes) as fleet:
             return cluster_slots(observe_fleet(fleet, inventory), inventory)
 
     def inject(self) -> str:
-        proposal = propose(self._access, {str(shard): 0.0 for shard in self.shards})
+        proposal = propose(self.access, {str(shard): 0.0 for shard in self.shards})
         self._owners_before = dict(proposal.owners)
         self._moved = frozenset(slot for move in proposal.moves for slot in move.slots)
-        moved = carry_out(self._access, proposal, report=self._report_progress)
+        moved = carry_out(self.access, proposal, report=self.scene.report_progress)
         return f"all slots of {', '.join(proposal.emptied)} moved away: {_describe(moved)}"
 
     def evidence(self) -> str:
@@ -84,13 +84,13 @@ class Reshard(Fault):
         shards = self._cluster().shard_of  # a failover may have replaced a former owner
         placement = {slot: shards[name].primary or name for slot, name in self._owners_before.items()}
         try:
-            proposal = propose(self._access, placement=placement)
+            proposal = propose(self.access, placement=placement)
         except Unfinished:
-            undone = abort(self._access, back=True, report=self._report_progress)
+            undone = abort(self.access, back=True, report=self.scene.report_progress)
             return f"the interrupted move was undone: {_describe(undone)}"
         if not proposal.moves:
             return "all slots are where they were"
-        return f"moved back: {_describe(carry_out(self._access, proposal, report=self._report_progress))}"
+        return f"moved back: {_describe(carry_out(self.access, proposal, report=self.scene.report_progress))}"
 
 
 def _describe(done: MoveResult) -> str:

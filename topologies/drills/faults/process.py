@@ -1,14 +1,13 @@
 """Faults of the server process and its container: killed, killed and kept down, hung, stopped."""
 
 import time
-from collections.abc import Sequence
-from typing import ClassVar
+from collections.abc import Mapping, Sequence
 
 from docker.errors import APIError
 
 from topologies.docker.containers.node_containers import uptime_seconds
 from topologies.drills.faults.containers import StackContainers
-from topologies.drills.faults.fault import Fault, Traits, wait_for
+from topologies.drills.faults.fault import Declaration, Fault, Traits, wait_for
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.spec.default_objectives import failover_bound_seconds
 from topologies.stack.inventory import NodeEntry
@@ -91,15 +90,13 @@ def ensure_all_running(containers: StackContainers, nodes: Sequence[NodeEntry]) 
     return f"{', '.join(started)} started again" if started else "all containers run"
 
 
-class Kill(Fault):
+class CrashRestart(Fault):
     """SIGKILL to the server, with the container's restart policy in force. It may restart before the failure is detected."""
 
-    name: ClassVar[str] = "kill"
-    traits: ClassVar[Traits] = Traits(ends_servers=True, kills_servers=True)
+    declaration = Declaration("crash-restart", kind="restart", summary="the server is killed, and its restart policy applies")
+    traits = Traits(ends_servers=True, kills_servers=True)
 
-    def __init__(self, containers: StackContainers, targets: Sequence[NodeEntry]) -> None:
-        super().__init__(containers, targets)
-        self._started: dict[str, str] = {}
+    _started: Mapping[str, str] = {}
 
     def prepare(self) -> None:
         def restarts_at_once(node: NodeEntry) -> str | None:
@@ -130,11 +127,11 @@ class Kill(Fault):
         return ensure_all_running(self.containers, self.targets)
 
 
-class KillAndKeepDown(Fault):
+class Crash(Fault):
     """SIGKILL to the whole container. It stays down, because Docker does not restart a container after `docker kill`."""
 
-    name: ClassVar[str] = "kill-held"
-    traits: ClassVar[Traits] = Traits(ends_servers=True, kills_servers=True)
+    declaration = Declaration("crash", kind="crash", summary="the container is killed, and stays down")
+    traits = Traits(ends_servers=True, kills_servers=True)
 
     def inject(self) -> str:
         self.containers.each(self.targets, lambda node: self.containers.order(node, "kill", "SIGKILL"))
@@ -154,7 +151,7 @@ class KillAndKeepDown(Fault):
 class Hang(Fault):
     """SIGSTOP to the server: connections stay open, nothing is answered. Healed by SIGCONT."""
 
-    name: ClassVar[str] = "hang"
+    declaration = Declaration("hang", kind="hang", summary="the server is frozen, and its connections stay open")
 
     def inject(self) -> str:
         processes = self.containers.each(self.targets, lambda node: signal_server(self.containers, node, "STOP"))
@@ -168,15 +165,14 @@ class Hang(Fault):
         return self.for_each_target("state T", stopped)
 
     def heal(self) -> str:
+        if self.scene.is_taken_over:
+            return self._restart()
         resumed = self.containers.each(self.targets, lambda node: resume_server(self.containers, node))
         names = [name for name, was_stopped in zip(self.names, resumed, strict=True) if was_stopped]
         return f"SIGCONT to {', '.join(names) or 'nobody'}"
 
-
-class HangUntilRestart(Hang):
-    """A hang that is healed by a restart: after a manual takeover, a resumed primary would still act as primary."""
-
-    def heal(self) -> str:
+    def _restart(self) -> str:
+        """After a manual takeover, a resumed primary would still act as primary."""
         restarted = self.containers.each(self.targets, lambda node: restart_hung_server(self.containers, node))
         names = [name for name, was_stopped in zip(self.names, restarted, strict=True) if was_stopped]
         others = ensure_all_running(self.containers, self.targets)
@@ -186,8 +182,8 @@ class HangUntilRestart(Hang):
 class Stop(Fault):
     """`docker stop`: SIGTERM, and as much time as the container was given. A primary hands over first."""
 
-    name: ClassVar[str] = "stop"
-    traits: ClassVar[Traits] = Traits(ends_servers=True, hits_endpoints=True)
+    declaration = Declaration("stop", kind="stop", summary="the container is stopped cleanly, and stays down")
+    traits = Traits(ends_servers=True, hits_endpoints=True)
 
     def inject(self) -> str:
         def stop(node: NodeEntry) -> float:

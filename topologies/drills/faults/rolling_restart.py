@@ -2,31 +2,40 @@
 
 import time
 from collections.abc import Callable, Sequence
-from typing import ClassVar
 
-from topologies.drills.faults.containers import StackContainers
-from topologies.drills.faults.fault import Fault, Traits
+from topologies.drills.faults.fault import Declaration, Fault, Scene, Traits
 from topologies.drills.faults.fault_failed import FaultFailed
+from topologies.drills.faults.plan import FaultPlan
 from topologies.drills.faults.process import ensure_all_running, ensure_running
 from topologies.operations.converge.restart import restart_in_place
 from topologies.servers.node_connections import Fleet
-from topologies.stack.inventory import Access, NodeEntry
+from topologies.stack.inventory import NodeEntry
 from topologies.util.plural import plural
-from topologies.util.progress import Report
 from topologies.util.waiting import wait_until
 
 HEALTHY_SECONDS = 60.0
 
 
-class _Restart(Fault):
-    """Base of the restart faults. Their evidence is that every target exited with code 0."""
+class RollingRestart(Fault):
+    """Restarts the nodes as `up` does for a parameter that servers read only at startup. Each must exit with code 0."""
 
-    name: ClassVar[str] = "rolling-restart"
-    traits: ClassVar[Traits] = Traits(ends_servers=True, takes_turns=True)
+    declaration = Declaration(
+        "rolling-restart",
+        kind="stop",
+        summary="the nodes are stopped cleanly and started, one after the other",
+        default_target="all",
+    )
+    traits = Traits(ends_servers=True, takes_turns=True)
 
-    def __init__(self, containers: StackContainers, targets: Sequence[NodeEntry]) -> None:
-        super().__init__(containers, targets)
+    def __init__(self, scene: Scene, targets: Sequence[NodeEntry], plan: FaultPlan | None = None) -> None:
+        super().__init__(scene, targets, plan)
         self._exit_codes: dict[str, int] = {}
+
+    def inject(self) -> str:
+        began, waiting = time.monotonic(), dict.fromkeys(self.names, ("the drill",))
+        with Fleet(self.access) as fleet:
+            restart_in_place(self.access, fleet, waiting, self.scene.report_progress, self._restart)
+        return f"{plural(len(self.targets), 'node')} restarted one after the other in {time.monotonic() - began:.1f} s"
 
     def _restart(self, node: NodeEntry) -> None:
         self.containers.order(node, "stop")
@@ -43,29 +52,14 @@ class _Restart(Fault):
         return ensure_all_running(self.containers, self.targets)
 
 
-class RollingRestart(_Restart):
-    """Restarts the nodes as `up` does for a parameter that servers read only at startup."""
-
-    def __init__(self, containers: StackContainers, targets: Sequence[NodeEntry], access: Access, report: Report) -> None:
-        super().__init__(containers, targets)
-        self._access = access
-        self._report = report
-
-    def inject(self) -> str:
-        began, waiting = time.monotonic(), dict.fromkeys(self.names, ("the drill",))
-        with Fleet(self._access) as fleet:
-            restart_in_place(self._access, fleet, waiting, self._report, self._restart)
-        return f"{plural(len(self.targets), 'node')} restarted one after the other in {time.monotonic() - began:.1f} s"
-
-
-class DockerRestart(_Restart):
+class DockerRestart(RollingRestart):
     """`docker stop` and start in the order of the targets, without the checks of `up`: a node without files loses its data.
 
     `find_problem` returns what is wrong with the stack, or None.
     """
 
-    def __init__(self, containers: StackContainers, targets: Sequence[NodeEntry], find_problem: Callable[[], str | None]) -> None:
-        super().__init__(containers, targets)
+    def __init__(self, scene: Scene, targets: Sequence[NodeEntry], find_problem: Callable[[], str | None]) -> None:
+        super().__init__(scene, targets)
         self._find_problem = find_problem
 
     def inject(self) -> str:

@@ -2,13 +2,11 @@
 
 import ssl
 from abc import abstractmethod
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping
 from functools import partial
-from typing import ClassVar
 
 from topologies.drills import steady_state
-from topologies.drills.faults.containers import StackContainers
-from topologies.drills.faults.fault import Fault, Traits
+from topologies.drills.faults.fault import Declaration, Fault, Traits
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.health.observing.observation import observe_stack
 from topologies.operations.rotation.rotate_secrets import Begin, all_of, new_authority, new_certificates, new_passwords, rotate
@@ -21,13 +19,10 @@ from topologies.spec.durations import seconds_of
 from topologies.spec.user_names import APPLICATION_USER
 from topologies.stack.inventory import Access, Inventory, NodeEntry
 from topologies.stack.stack import Stack, origin_of
-from topologies.util.progress import Report
 
 SHARE_OF_GRACE = 0.7
 """In this part of the grace period all clients change to the new password or authority, each at a random moment."""
 WITHOUT_GRACE_SECONDS = 5.0
-
-RenewLogins = Callable[[Access, float], None]
 
 
 def access_after(before: Access) -> Access:
@@ -43,21 +38,15 @@ class Rotate(Fault):
     That lasts as long as the spec says, but at most `grace_seconds`.
     """
 
-    traits: ClassVar[Traits] = Traits(needs_pulumi=True, changes_logins=True)
+    traits = Traits(needs_pulumi=True, changes_logins=True)
 
-    def __init__(
-        self, containers: StackContainers, targets: Sequence[NodeEntry], access: Access, grace_seconds: float,
-        renew_logins: RenewLogins, report_progress: Report,
-    ) -> None:  # fmt: skip
-        super().__init__(containers, targets)
-        self._before = self._after = access
-        declared = access.inventory.declared.rotation
-        self._grace_seconds = min(grace_seconds, seconds_of(declared.grace))
-        self._renew_logins = renew_logins
-        self._report_progress = report_progress
-        self._copies: Mapping[str, int] = {}
-        self._primaries: Mapping[int, str] = {}
-        self._is_unfinished = False
+    _copies: Mapping[str, int] = {}
+    _primaries: Mapping[int, str] = {}
+    _is_unfinished = False
+
+    @property
+    def _grace_seconds(self) -> float:
+        return min(self.plan.grace_seconds, seconds_of(self.scene.access.inventory.declared.rotation.grace))
 
     @abstractmethod
     def _begin(self) -> Begin:
@@ -65,7 +54,7 @@ class Rotate(Fault):
 
     @property
     def _stack(self) -> Stack:
-        return origin_of(self._before)
+        return origin_of(self.scene.access)
 
     def prepare(self) -> None:
         if (rotations := self._stack.rotations()).unfinished:
@@ -79,11 +68,11 @@ class Rotate(Fault):
         begun = rotate(self._stack, self._begin(), self._report, wait=False)
         self._learn_logins()
         if begun.unfinished:
-            self._renew_logins(self._after, self._grace_seconds * SHARE_OF_GRACE)
+            self.scene.renew_logins(self.access, self._grace_seconds * SHARE_OF_GRACE)
             self._continue()
             return f"applications had {self._grace_seconds:g} s to change"
         self._is_unfinished = False
-        self._renew_logins(self._after, WITHOUT_GRACE_SECONDS)
+        self.scene.renew_logins(self.access, WITHOUT_GRACE_SECONDS)
         return "applications had no time to change"
 
     def _continue(self) -> None:
@@ -92,13 +81,13 @@ class Rotate(Fault):
         self._learn_logins()
 
     def _report(self, line: str) -> None:
-        self._report_progress(f"  {line}")
+        self.scene.report_progress(f"  {line}")
 
     def _learn_logins(self) -> None:
-        self._after = access_after(self._before)
+        self.access = access_after(self.scene.access)
 
     def current_access(self, _access: Access) -> Access:
-        return self._after
+        return self.access
 
     def unwanted_effects(self) -> Mapping[str, str]:
         copies, primaries = self._full_copies(), self._current_primaries()
@@ -109,13 +98,13 @@ class Rotate(Fault):
 
     def _full_copies(self) -> Mapping[str, int]:
         """How often each node has sent all its data to a replica."""
-        with Fleet(self._after, self._after.inventory.data_nodes) as fleet:
+        with Fleet(self.access, self.access.inventory.data_nodes) as fleet:
             answers = fleet.each(lambda link: int(info_fields(text(link.ask("INFO", "stats")))["sync_full"]))
         return {name: answer for name, answer in answers.items() if isinstance(answer, int)}
 
     def _current_primaries(self) -> Mapping[int, str]:
-        inventory = self._after.inventory
-        return steady_state.current_roles(observe_stack(self._after), inventory).primaries
+        inventory = self.access.inventory
+        return steady_state.current_roles(observe_stack(self.access), inventory).primaries
 
     def heal(self) -> str:
         if self._is_unfinished:
@@ -127,15 +116,15 @@ class Rotate(Fault):
 class RotatePasswords(Rotate):
     """New passwords for all users whose passwords are generated."""
 
-    name: ClassVar[str] = "rotate-passwords"
+    declaration = Declaration("rotate-passwords", kind="switchover")
 
     def _begin(self) -> Begin:
         return new_passwords((), self._grace_seconds)
 
     def evidence(self) -> str:
-        nodes = self._before.inventory.data_nodes
-        accepting = [node.name for node in nodes if _can_log_in(self._before, node)]
-        refusing = [node.name for node in nodes if not _can_log_in(self._after, node)]
+        nodes = self.scene.access.inventory.data_nodes
+        accepting = [node.name for node in nodes if _can_log_in(self.scene.access, node)]
+        refusing = [node.name for node in nodes if not _can_log_in(self.access, node)]
         if accepting or refusing:
             raise FaultFailed(
                 f"{', '.join(accepting) or 'none'} accepts the old password, {', '.join(refusing) or 'none'} no new one"
@@ -146,7 +135,7 @@ class RotatePasswords(Rotate):
 class RotateCertificates(Rotate):
     """Another certificate for each node, from the same authority."""
 
-    name: ClassVar[str] = "rotate-certificates"
+    declaration = Declaration("rotate-certificates", kind="switchover")
 
     @classmethod
     def misfit(cls, drill: str, inventory: Inventory) -> str | None:
@@ -160,10 +149,10 @@ class RotateCertificates(Rotate):
         return partial(new_certificates, base=self._stack.project.folder)
 
     def evidence(self) -> str:
-        before = {node.name: node.certificate for node in self._before.inventory.nodes}
+        before = {node.name: node.certificate for node in self.scene.access.inventory.nodes}
         wrong = [
             node.name
-            for node in self._after.inventory.nodes
+            for node in self.access.inventory.nodes
             if node.certificate == before[node.name] or fingerprint_at(endpoint(node)) != node.certificate
         ]
         if wrong:
@@ -174,18 +163,18 @@ class RotateCertificates(Rotate):
 class RotateAuthority(RotateCertificates):
     """Another certificate authority, which issues the certificates of all nodes."""
 
-    name: ClassVar[str] = "rotate-ca"
+    declaration = Declaration("rotate-ca", kind="switchover")
 
     def _begin(self) -> Begin:
         return new_authority(self._grace_seconds)
 
     def evidence(self) -> str:
         shown = super().evidence()
-        for node in self._after.inventory.nodes:
+        for node in self.access.inventory.nodes:
             address = endpoint(node)
-            certificate_of(address, self._after.inventory.ca, address[0])
+            certificate_of(address, self.access.inventory.ca, address[0])
             try:
-                certificate_of(address, self._before.inventory.ca, address[0])
+                certificate_of(address, self.scene.access.inventory.ca, address[0])
             except ssl.SSLCertVerificationError:
                 continue
             raise FaultFailed(f"the old authority has issued the certificate of {node.name}")

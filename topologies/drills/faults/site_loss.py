@@ -2,12 +2,11 @@
 
 import time
 from collections.abc import Sequence
-from typing import ClassVar
 
-from topologies.drills.faults.containers import StackContainers
-from topologies.drills.faults.fault import Traits, wait_for
+from topologies.drills.faults.fault import Declaration, Scene, Traits, wait_for
 from topologies.drills.faults.fault_failed import FaultFailed
-from topologies.drills.faults.process import START_SECONDS, KillAndKeepDown, ensure_all_running
+from topologies.drills.faults.plan import FaultPlan
+from topologies.drills.faults.process import START_SECONDS, Crash, ensure_all_running
 from topologies.errors import ToolkitError
 from topologies.health.diagnosing.problems import find_problems
 from topologies.health.observing.observation import observe_stack
@@ -19,17 +18,16 @@ from topologies.operations.standby.site import Site, other_site
 from topologies.remedies import Remedy, guide
 from topologies.servers.node_connections import Fleet
 from topologies.spec.checks.standby import can_be_site
-from topologies.stack.inventory import Access, Inventory, NodeEntry
+from topologies.stack.inventory import Inventory, NodeEntry
 from topologies.stack.lock import SWITCHOVER
 from topologies.stack.stack import locks_of
-from topologies.util.progress import Report
 
 
-class LoseSite(KillAndKeepDown):
+class LoseSite(Crash):
     """The nodes are marked to restart as a standby, so the two sites never both take writes, even if the drill is killed."""
 
-    name: ClassVar[str] = "lose-site"
-    traits: ClassVar[Traits] = Traits(needs_pulumi=True, changes_other_stack=True)
+    declaration = Declaration("lose-site", kind="quorum")
+    traits = Traits(needs_pulumi=True, changes_other_stack=True)
 
     @classmethod
     def misfit(cls, drill: str, inventory: Inventory) -> str | None:
@@ -37,11 +35,13 @@ class LoseSite(KillAndKeepDown):
             return f"{drill} needs a standby at a second site, and {inventory.stack} has none"
         return None
 
-    def __init__(self, containers: StackContainers, targets: Sequence[NodeEntry], access: Access, report: Report) -> None:
-        super().__init__(containers, targets)
-        self._site, self._report, self._is_lost = Site(access), report, False
-        self._nodes = [node.name for node in access.inventory.data_nodes]
-        standby = other_site(access, self._site.read(self._nodes))
+    def __init__(self, scene: Scene, targets: Sequence[NodeEntry], plan: FaultPlan | None = None) -> None:
+        super().__init__(scene, targets, plan)
+        self._site = Site(self.access)
+        self._report = scene.report_progress
+        self._is_lost = False
+        self._nodes = [node.name for node in self.access.inventory.data_nodes]
+        standby = other_site(self.access, self._site.read(self._nodes))
         if standby is None:
             raise FaultFailed(f"stack {self._site.name} has no standby in this project; see {guide('standby')}")
         self._standby = standby

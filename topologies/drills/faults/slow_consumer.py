@@ -2,19 +2,18 @@
 memory."""
 
 import contextlib
-from collections.abc import Sequence
-from typing import Any, ClassVar
+from collections.abc import Mapping
+from typing import Any
 
 import redis
 
-from topologies.drills.faults.containers import StackContainers
-from topologies.drills.faults.fault import Fault
+from topologies.drills.faults.fault import Declaration, Fault
 from topologies.drills.faults.process import ensure_all_running
-from topologies.drills.load.client_containers import ClientContainer
+from topologies.drills.load.client_containers import slow_consumer_container
 from topologies.drills.load.launcher import SLOW_CONSUMERS, ClientProcess, start_process
 from topologies.drills.load.slow_consumer import CLIENT_NAME
-from topologies.servers.node_connections import node_client
-from topologies.stack.inventory import Access, NodeEntry
+from topologies.servers.node_connections import endpoint, inside_endpoint, node_client
+from topologies.stack.inventory import NodeEntry
 from topologies.util.byte_sizes import format_bytes
 
 EFFECT_SECONDS = 20.0
@@ -25,32 +24,26 @@ UNLIMITED_BYTES = 1 << 30
 class SlowConsumer(Fault):
     """The clients request twice as much as the memory of each target."""
 
-    name: ClassVar[str] = "slow-consumer"
+    declaration = Declaration("slow-consumer", kind="slow")
 
-    def __init__(
-        self, containers: StackContainers, targets: Sequence[NodeEntry], access: Access, place: ClientContainer | None,
-        address: dict[str, tuple[str, int]], key: str,
-    ) -> None:  # fmt: skip
-        """`place` is where the clients run (None: on this machine), `address` how they reach each target."""
-        super().__init__(containers, targets)
-        self._access = access
-        self._place = place
-        self._address = address
-        self._key = key
-        self._process: ClientProcess | None = None
-        self._started: dict[str, str] = {}
-        self._requested = 0
+    _process: ClientProcess | None = None
+    _started: Mapping[str, str] = {}
+    _key = ""
+    _requested = 0
 
     def prepare(self) -> None:
         self._started = {node.name: self.containers.state(node)["StartedAt"] for node in self.targets}
+        self._key = self.scene.probe_key(self.targets[0].shard)
+        address_of = inside_endpoint if self.scene.clients_in_network else endpoint
+        place = slow_consumer_container(self.access.inventory) if self.scene.clients_in_network else None
         settings = {
-            "addresses": [list(self._address[node.name]) for node in self.targets],
+            "addresses": [list(address_of(node)) for node in self.targets],
             "username": "app",
-            "password": self._access.credentials.password("app"),
+            "password": self.access.credentials.password("app"),
             "key": self._key,
-            "ca": self._access.inventory.ca,
+            "ca": self.access.inventory.ca,
         }
-        self._process = start_process(settings, lambda _chunk: None, self._place, SLOW_CONSUMERS, "the slow clients")
+        self._process = start_process(settings, lambda _chunk: None, place, SLOW_CONSUMERS, "the slow clients")
 
     def inject(self) -> str:
         assert self._process is not None  # noqa: S101 - prepare comes first
@@ -66,7 +59,7 @@ class SlowConsumer(Fault):
         """The server ended, closed the clients, or buffers what they requested."""
         if self._has_ended(node):
             return f"{node.name} ended"
-        client = node_client(self._access, node, decode_responses=True)
+        client = node_client(self.access, node, decode_responses=True)
         try:
             clients: list[dict[str, Any]] = client.client_list()
         except redis.RedisError:
@@ -92,6 +85,6 @@ class SlowConsumer(Fault):
             process.close()
             for node in self.targets:
                 with contextlib.suppress(redis.RedisError):
-                    node_client(self._access, node).delete(self._key)
+                    node_client(self.access, node).delete(self._key)
         running = ensure_all_running(self.containers, self.targets)
         return f"the slow clients are gone, {running}"

@@ -8,11 +8,11 @@ from collections.abc import Sequence
 from redis.crc import key_slot
 
 from topologies.drills import steady_state
-from topologies.drills.faults.containers import StackContainers
-from topologies.drills.faults.fault import Fault
-from topologies.drills.faults.network import Partition, SlowLink
+from topologies.drills.faults.fault import Fault, Scene
+from topologies.drills.faults.network import Isolate, SlowLink
+from topologies.drills.faults.plan import FaultPlan
 from topologies.drills.faults.planned_change import Reshard
-from topologies.drills.faults.process import Hang, KillAndKeepDown
+from topologies.drills.faults.process import Crash, Hang
 from topologies.drills.faults.process_crash import CrashProcess
 from topologies.drills.faults.rolling_restart import DockerRestart
 from topologies.drills.faults.targets import Roles, choose_targets
@@ -51,7 +51,7 @@ class ActiveFaults:
         self.has_resharded = False
         self._access = access
         self._protects_data = protects_data
-        self._containers = StackContainers(access.inventory)
+        self._scene = Scene(access, other_side=[access.inventory.network.subnet])
         self._faults: list[Fault] = []
         self._reshards: list[Reshard] = []
         """Healed last, because slots move only in a healthy cluster."""
@@ -81,7 +81,7 @@ class ActiveFaults:
 
     def crash(self, targets: Targets) -> str:
         self._protect_last_copies(targets)
-        return self._take_away(KillAndKeepDown(self._containers, targets))
+        return self._take_away(Crash(self._scene, targets))
 
     def crash_process(self, targets: Targets) -> str:
         inventory = self._access.inventory
@@ -91,27 +91,26 @@ class ActiveFaults:
             return self.crash(targets)
         self._protect_last_copies(targets)
         self._has_lost_primary |= hits_primary
-        return self._inject(CrashProcess(self._containers, targets, self._access))
+        return self._inject(CrashProcess(self._scene, targets))
 
     def hang(self, targets: Targets) -> str:
-        return self._take_away(Hang(self._containers, targets))
+        return self._take_away(Hang(self._scene, targets))
 
     def isolate(self, targets: Targets) -> str:
-        fault = Partition(self._containers, targets, [self._access.inventory.network.subnet])
-        return self._take_away(fault)
+        return self._take_away(Isolate(self._scene, targets))
 
     def slow_link(self, targets: Targets, kilobits: int) -> str:
         if not isinstance(kilobits, int) or kilobits < 8:
             raise UsageError(f"kilobits is {kilobits!r}; use a whole number, 8 or more")
-        return self._inject(SlowLink(self._containers, targets, self._access, kilobits))
+        return self._inject(SlowLink(self._scene, targets, FaultPlan(do="slow-link", kilobits=kilobits)))
 
-    def restart(self, target: str, key: Key) -> str:
+    def rolling_restart(self, target: str, key: Key) -> str:
         if self._away:
             raise UsageError("a restart ends when all nodes are healthy; call wait_until_healthy() first")
         targets, primaries = self.choose(target, key), tuple(self._roles.primaries.values())
         for node in targets:
             self._protect_last_copies([node])
-        return self._inject(DockerRestart(self._containers, stop_order(targets, primaries), self._problem))
+        return self._inject(DockerRestart(self._scene, stop_order(targets, primaries), self._problem))
 
     def switchover(self, key: Key) -> str:
         shard = self._shard_of(key)
@@ -127,7 +126,7 @@ class ActiveFaults:
     def reshard(self, targets: Targets) -> str:
         if self._access.inventory.topology != "cluster":
             raise UsageError(f"only a cluster has slots, and {self._access.inventory.stack} is {self._access.inventory.topology}")
-        reshard = Reshard(self._containers, targets, self._access, log.info)
+        reshard = Reshard(self._scene, targets)
         self._reshards.append(reshard)
         self.has_resharded = True
         done = self._inject_and_prove(reshard)
@@ -145,10 +144,10 @@ class ActiveFaults:
             answers = fleet.each(lambda link: link.ask("PING"))
         for node in (node for node in nodes if isinstance(answers[node.name], ToolkitError)):
             log.info("%s is restarted: %s", node.name, answers[node.name])
-            fault = KillAndKeepDown(self._containers, [node])
+            fault = Crash(self._scene, [node])
             self._away.add(node.name)
             self._faults.append(fault)
-            if self._containers.state(node)["Running"]:
+            if self._scene.containers.state(node)["Running"]:
                 fault.inject()
 
     def why_no_failover(self) -> str | None:
@@ -267,7 +266,7 @@ class ActiveFaults:
 
     @property
     def _crashed(self) -> set[str]:
-        return {name for fault in self._faults if isinstance(fault, KillAndKeepDown) for name in fault.names}
+        return {name for fault in self._faults if isinstance(fault, Crash) for name in fault.names}
 
     def _reconnect(self, started: set[str]) -> None:
         """Speed up the reconnection of restarted nodes. A node that is slow to answer reconnects by itself later."""

@@ -14,6 +14,8 @@ if TYPE_CHECKING:
     from topologies.drills.script.active_faults import ActiveFaults
 
 WAIT_SECONDS = 60.0
+FAULT_NAMES = ("crash", "crash-process", "hang", "isolate", "slow-link", "rolling-restart", "switchover", "reshard")
+"""The faults that have a method of their name. `run --fault` offers the same ones."""
 
 
 class FaultMethods(ABC):
@@ -79,9 +81,9 @@ class FaultMethods(ABC):
         """Limit a node's outgoing traffic to `kilobits` per second."""
         return self._faults.slow_link(self._faults.choose(target, key), kilobits)
 
-    def restart(self, target: str = "primary", *, key: str | bytes | None = None) -> str:
-        """Stop a node cleanly and start it, as for maintenance. A primary hands over first. Returns when all is healthy."""
-        return self._faults.restart(target, key)
+    def rolling_restart(self, target: str = "all", *, key: str | bytes | None = None) -> str:
+        """Stop nodes cleanly and start them, one after the other. A primary hands over first. Returns when all is healthy."""
+        return self._faults.rolling_restart(target, key)
 
     def switchover(self, *, key: str | bytes | None = None) -> str:
         """Make a replica the primary. If a fault has taken the primary away, this is a takeover."""
@@ -90,6 +92,10 @@ class FaultMethods(ABC):
     def reshard(self, *, key: str | bytes | None = None) -> str:
         """Move all slots of one shard to the others. Healing moves them back."""
         return self._faults.reshard(self._faults.choose("primary", key))
+
+    def restart(self, target: str = "primary", *, key: str | bytes | None = None) -> str:
+        """The same as `rolling_restart(target, key=key)`."""
+        return self.rolling_restart(target, key=key)
 
     def crash_primary(self, key: str | bytes | None = None) -> str:
         """The same as `crash(key=key)`."""

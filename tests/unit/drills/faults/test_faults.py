@@ -15,6 +15,7 @@ from topologies.drills.faults import accidental_flush
 from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.data_loss import LoseData, describe_restore
 from topologies.drills.faults.disk import lost_bytes
+from topologies.drills.faults.fault import Scene
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.drills.faults.network import CHAIN_IN, CHAIN_OUT, flap_script
 from topologies.drills.faults.node_loss import advice_for_empty_shards
@@ -72,7 +73,7 @@ def test_any_other_end_of_a_shell_is_a_failure(monkeypatch: pytest.MonkeyPatch) 
 
 def test_a_fault_that_loses_everything_removes_nothing_without_a_backup_of_its_own() -> None:
     stack = inventory("standalone")
-    fault = LoseData(StackContainers(stack), [stack.nodes[0]], Access(inventory=stack, credentials=Credentials(passwords={})))
+    fault = LoseData(Scene(Access(inventory=stack, credentials=Credentials(passwords={}))), [stack.nodes[0]])
     with pytest.raises(FaultFailed, match="nothing is removed"):
         fault.inject()
     assert fault.heal() == "nothing was lost"
@@ -81,9 +82,7 @@ def test_a_fault_that_loses_everything_removes_nothing_without_a_backup_of_its_o
 def test_a_flush_waits_until_the_archive_has_what_is_there(monkeypatch: pytest.MonkeyPatch) -> None:
     """While the archive is interrupted, it would delete what nobody can bring back."""
     stack = inventory("cluster")
-    flush = accidental_flush.Flush(
-        StackContainers(stack), stack.nodes, Access(inventory=stack, credentials=Credentials(passwords={}))
-    )
+    flush = accidental_flush.Flush(Scene(Access(inventory=stack, credentials=Credentials(passwords={}))), stack.nodes)
     archived = [[100, 200], [800, 900]]
     monkeypatch.setattr(flush, "_seconds", lambda: [1000, 1001])
     monkeypatch.setattr(accidental_flush, "ARCHIVE_SECONDS", 0.0)

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from topologies.drills.faults.fault_failed import FaultFailed
-from topologies.drills.faults.host_loss import PowerSwitch
+from topologies.drills.faults.power_switch import PowerSwitch
 
 
 def test_the_command_gets_the_name_of_the_host(tmp_path: Path) -> None:

@@ -7,7 +7,7 @@ import pytest
 
 from tests.unit.observations import inventory_of
 from topologies.drills.faults import planned_change
-from topologies.drills.faults.containers import StackContainers
+from topologies.drills.faults.fault import Scene
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.drills.faults.planned_change import Reshard
 from topologies.operations.reshard.move_slots import MoveResult
@@ -56,7 +56,7 @@ class Cluster:
 def reshard() -> tuple[Reshard, list[str]]:
     inventory, told = inventory_of("cluster"), list[str]()
     access = Access(inventory=inventory, credentials=Credentials.of({"admin": "secret"}))
-    return Reshard(StackContainers(inventory), [inventory.nodes[0]], access, told.append), told
+    return Reshard(Scene(access, told.append), [inventory.nodes[0]]), told
 
 
 def test_all_slots_of_the_shard_go_away_and_come_back(monkeypatch: pytest.MonkeyPatch) -> None:
