@@ -116,7 +116,11 @@ def judge(facts: Facts, catches_up: bool) -> Finding:
         and (event.subject, event.other, event.value) not in received[who]
     ]  # fmt: skip
     subscribers = len({who for who, _ in joined})
-    gaps = (later - earlier for moments in received_at.values() for earlier, later in pairwise(sorted(moments)))
+    gaps = []
+    for subscription, since in joined.items():
+        if since < facts.stopped:
+            moments = [since, *sorted(received_at[subscription]), facts.stopped]
+            gaps += [later - earlier for earlier, later in pairwise(moments)]
     silence = max(gaps, default=0) / SECOND
     silence_text = f"longest silence on a channel {silence:.2f} s"
     missed_text = f"{len(missed):,} of {len(deliveries):,} deliveries missed"

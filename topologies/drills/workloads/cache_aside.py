@@ -166,6 +166,8 @@ def judge(facts: Facts) -> Finding:
             limit("loads of what is not there", MAX_MISSING_LOADS, per_second, missing, "/s"),
             measured("loads at once in a fault", most_in_fault, f"up to {most_in_fault} loads of one row at once in a fault"),
         ]
+        if not writes:
+            outcomes.append(unknown("changes", "no row was changed"))
         if unread or not finals:
             outcomes.append(unknown("agrees", f"{plural(unread or len(existing), 'row')} could not be read in the end"))
         else:

@@ -93,7 +93,7 @@ def judge(facts: Facts) -> Finding:
         f"{saved:.0%} of {plural(len(reads), 'read')} without a request; a change seen after at most {oldest_undisturbed:.2f} s, "
         f"{oldest:.2f} s in a fault; {len(late):,} answers older than {LATE_SECONDS:g} s"
     )
-    if not reads or not facts.of("set"):
+    if not reads or not facts.acknowledged("set"):
         outcomes = [unknown("late", "nothing was read, or nothing was ever changed")]
     else:
         text = f"{plural(len(late), 'answer')} from memory older than {LATE_SECONDS:g} s, oldest {oldest:.2f} s"

@@ -156,6 +156,8 @@ def judge(facts: Facts) -> Finding:
             limit("overwritten", 0, len(overwrites), f"{plural(len(overwrites), 'change')} under the lock overwrote another"),
             limit("locked for ever", 0, len(stuck), f"{plural(len(stuck), 'lock')} locked for ever"),
         ]
+        if refused and not accepted:
+            outcomes.append(unknown("changes", "every change under a lock was refused"))
         if not facts.waits:
             in_fault = len(overlapping) - len(unexpected)
             outcomes.append(measured("overlaps in a fault", in_fault, f"{plural(in_fault, 'grant')} overlapped in a fault"))

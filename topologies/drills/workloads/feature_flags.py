@@ -91,7 +91,7 @@ def judge(facts: Facts) -> Finding:
         f"{len(unset):,} of {plural(len(decisions), 'decision')} by an unset flag; changes seen after at most {latest:.2f} s"
         + (f", {latest_in_fault:.2f} s in a fault" if in_fault else "")
     )  # fmt: skip
-    if not decisions or not facts.of("set"):
+    if not decisions or not facts.acknowledged("set"):
         outcomes = [unknown("unset", "nothing was decided, or no flag was ever set")]
     else:
         text = f"changes seen after at most {latest_in_fault:.2f} s in a fault"

@@ -102,6 +102,8 @@ def judge(facts: Facts) -> Finding:
     )
     if not put:
         outcome = unknown("lost", "no job was acknowledged")
+    elif not processed and not gone:
+        outcome = unknown("lost", "no job was processed")
     elif left:
         outcome = unknown("lost", f"{plural(left, 'job')} could not be worked off in time")
     else:

@@ -105,6 +105,8 @@ def judge(facts: Facts, count: "Count", most_allowed: int) -> Finding:
             limit("admitted", most_allowed, most, f"at most {most} admitted in {WINDOW_SECONDS} s, without a fault"),
             limit("shut out", 0, len(locked_out), f"{plural(len(locked_out), 'name')} locked out for ever"),
         ]
+    if not refused and max(most, most_in_fault) < LIMIT:
+        outcomes.append(unknown("refused", "the requests never reached the limit"))
     if in_fault:
         text = f"at most {most_in_fault} admitted in {WINDOW_SECONDS} s, in a fault"
         if facts.loss_budget == "any":

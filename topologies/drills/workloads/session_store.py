@@ -13,6 +13,8 @@ import time
 from collections.abc import Mapping
 from typing import Any
 
+import redis
+
 from topologies.drills.workloads.judgement import EXAMPLES, Facts, Finding, at, lost, unknown
 from topologies.drills.workloads.player import Instance, Player, WorkloadSettings
 from topologies.drills.workloads.workload import Workload
@@ -49,13 +51,22 @@ class SessionPlayer(Player):
             if instance.until_acknowledged("start", session, lambda: sessions.start(session, {"user": instance.name})):
                 self.logged_in.append(session)
         elif choice < 0.25 or len(self.logged_in) > MAX_SESSIONS:
-            left = self.one_logged_in(instance, keep=False)
-            if left and instance.until_acknowledged("logout", left, lambda: sessions.logout(left)):
-                self.logged_out.append(left)
+            if leaving := self.one_logged_in(instance, keep=False):
+                self.log_out(instance, leaving)
         elif choice < 0.4 and self.logged_out:
             self.use(instance, "after", instance.random.choice(self.logged_out[-MAX_SESSIONS:]))
         elif used := self.one_logged_in(instance):
             self.use(instance, "seen", used)
+
+    def log_out(self, instance: Instance, session: str) -> None:
+        """Uses the session first, because the logout would hide that it was lost."""
+        try:
+            self.use(instance, "seen", session)
+        except (redis.RedisError, OSError):
+            self.logged_in.append(session)
+            raise
+        if instance.until_acknowledged("logout", session, lambda: instance.state.logout(session)):
+            self.logged_out.append(session)
 
     def one_logged_in(self, instance: Instance, keep: bool = True) -> str | None:
         """A random session, without `keep` for this instance alone; None when the others have just taken the last one."""

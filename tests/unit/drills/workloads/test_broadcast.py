@@ -34,8 +34,8 @@ def test_a_subscriber_that_never_hears_anything_misses_everything_of_its_channel
         assert (broken(finding), finding.figures["missed"]) == ({"missed"}, 1)
 
 
-def test_what_is_read_on_after_the_load_is_heard_and_says_nothing_about_a_silence() -> None:
+def test_what_is_read_on_after_the_load_is_heard_and_does_not_prolong_a_silence() -> None:
     events = [event("publish", "c", at, value=at) for at in (3, 4, 19)]
     events += [event("receive", "c", at, actor=1, value=value) for at, value in ((3.1, 3), (4.1, 4), (60, 19))]
     finding = judged("broadcast", events)
-    assert (finding.verdict, finding.figures["silence_seconds"]) == (Verdict.TRUE, 1.0)
+    assert (finding.verdict, finding.figures["silence_seconds"]) == (Verdict.TRUE, 15.899)

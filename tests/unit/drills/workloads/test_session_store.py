@@ -6,8 +6,9 @@ from types import SimpleNamespace
 from typing import Any
 
 from tests.unit.drills.workloads.judging import broken, event, judged
-from tests.unit.drills.workloads.test_player import settings_for
+from tests.unit.drills.workloads.test_player import recorded, settings_for
 from topologies.drills.judge.verdict import Verdict
+from topologies.drills.workloads.player import Instance
 from topologies.drills.workloads.session_store import SessionPlayer
 
 
@@ -45,3 +46,13 @@ def test_instances_that_log_out_at_the_same_time_never_get_the_same_session() ->
     with ThreadPoolExecutor(8) as pool:
         taken = [session for part in pool.map(take, range(8)) for session in part]
     assert sorted(taken) == sorted(sessions)
+
+
+def test_a_lost_session_is_noticed_although_its_logout_comes_next() -> None:
+    player = SessionPlayer("session", settings_for())
+    player.logged_in = ["lost"]
+    instance = Instance(player, 1)
+    instance.state = SimpleNamespace(access=lambda *_: None, logout=lambda _: None)
+    instance.random.random = lambda: 0.2  # chooses a logout
+    player.step(instance)
+    assert [(found.verb, found.value) for found in recorded(player)] == [("seen", 0), ("logout", 0)]
