@@ -8,13 +8,13 @@ from urllib.parse import urlsplit
 from bench.comparison import Comparison
 from bench.docker_run_cluster import docker
 from bench.throughput import USER, Server, run_load
-from topologies.docker.engine.host_network import parse_listeners
 from topologies.docker.network.direct_addresses import fastest_connection
 from topologies.endpoint.container import IMAGE
 from topologies.servers.application_client import primary_name
 from topologies.servers.node_connections import Fleet
 from topologies.stack.inventory import Inventory
 from topologies.throwaway.stack import ThrowawayStack, throwaway_stack
+from topologies.util.tcp_sockets import listening_ports, parse_sockets
 from topologies.util.waiting import wait_until
 
 BARE_OCTET = 200
@@ -85,6 +85,7 @@ def bare_haproxy(inventory: Inventory, primary: Server) -> Iterator[Server]:
 
 def await_listener(container: str) -> None:
     def missing() -> str:
-        return "" if BARE_PORT in parse_listeners(docker("exec", container, "cat", "/proc/net/tcp")) else "it does not listen"
+        sockets = parse_sockets(docker("exec", container, "cat", "/proc/net/tcp"))
+        return "" if BARE_PORT in listening_ports(sockets) else "it does not listen"
 
     wait_until(f"the container {container:.12}", missing, 30)

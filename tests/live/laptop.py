@@ -14,7 +14,7 @@ import threading
 from pathlib import Path
 
 from tests.live.other_engine import company_engine, enter_network
-from topologies.docker.engine.host_network import parse_listeners
+from topologies.util.tcp_sockets import listening_ports, parse_sockets
 
 NOT_SHARED = Path("/var/tmp")  # noqa: S108
 POLL_SECONDS = 0.02
@@ -36,7 +36,8 @@ def laptop_engine(images=()):
 def forward_ports(daemon: str) -> None:
     listeners: dict[int, socket.socket] = {}
     while True:
-        published = parse_listeners(Path(f"/proc/{daemon}/net/tcp").read_text())
+        sockets = parse_sockets(Path(f"/proc/{daemon}/net/tcp").read_text())
+        published = listening_ports(sockets)
         for port in listeners.keys() - published:
             listeners.pop(port).close()
         for port in published - listeners.keys():

@@ -16,6 +16,7 @@ from topologies.servers.node_connections import Fleet, Link
 from topologies.servers.replies import info_fields, text
 from topologies.spec.user_names import DEFAULT_USER, SERVICE_USERS
 from topologies.stack.inventory import Access
+from topologies.util.tcp_sockets import local_sockets
 from topologies.util.waiting import Deadline
 
 FIRST_USE_SECONDS = 30.0
@@ -99,9 +100,7 @@ def _ask(link: Link) -> Usage:
 
 def is_connected(session: int, ports: Collection[int]) -> bool:
     """Whether a process of the session has a TCP connection to one of the ports. False where there is no /proc."""
-    tables = [table for table in (PROC / "net/tcp", PROC / "net/tcp6") if table.exists()]
-    rows = (line.split() for table in tables for line in table.read_text().splitlines()[1:])
-    sockets = {f"socket:[{row[9]}]" for row in rows if int(row[2].rpartition(":")[2], 16) in ports}  # inode, remote address
+    sockets = {f"socket:[{entry.inode}]" for entry in local_sockets() if entry.remote_port in ports}
     for process in PROC.glob("[0-9]*"):
         with suppress(OSError):  # it has just ended or closed a file, or belongs to another user
             if os.getsid(int(process.name)) == session and any(str(fd.readlink()) in sockets for fd in process.glob("fd/*")):

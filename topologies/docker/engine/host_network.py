@@ -11,8 +11,8 @@ from ipaddress import IPv4Network
 from pathlib import Path
 from typing import Any
 
-TCP_TABLES = (Path("/proc/net/tcp"), Path("/proc/net/tcp6"))
-LISTEN = "0A"
+from topologies.util.tcp_sockets import TABLES, listening_ports, local_sockets
+
 ROUTES = Path("/proc/net/route")
 REJECT = 0x200
 """Flag of a route that leads nowhere."""
@@ -36,16 +36,9 @@ class Route:
 
 def listening(ports: Iterable[int]) -> frozenset[int]:
     """Those of `ports` on which something listens on this machine."""
-    tables = [path.read_text() for path in TCP_TABLES if path.exists()]
-    if tables:
-        return frozenset(ports) & parse_listeners("\n".join(tables))
+    if TABLES[0].exists():
+        return frozenset(ports) & listening_ports(local_sockets())
     return frozenset(port for port in ports if not _can_bind(port))
-
-
-def parse_listeners(table: str) -> frozenset[int]:
-    """Listening ports in a table such as /proc/net/tcp, whose addresses are hexadecimal."""
-    rows = (line.split() for line in table.splitlines())
-    return frozenset(int(row[1].rpartition(":")[2], 16) for row in rows if len(row) > 3 and row[3] == LISTEN)
 
 
 def _can_bind(port: int) -> bool:

@@ -1,7 +1,6 @@
 """Finds servers that run but serve nobody. From outside they look dead, and neither `up` nor a takeover helps."""
 
 import logging
-import socket
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import closing
@@ -17,11 +16,10 @@ from topologies.health.observing.observation import Observation
 from topologies.health.observing.obstacles import Obstacle, drops_connections, obstacle_in
 from topologies.servers.node_connections import endpoint
 from topologies.stack.inventory import Inventory, NodeEntry
+from topologies.util.tcp_sockets import ESTABLISHED, LISTEN, parse_sockets
 
 NAMED_ADDRESSES = 3
 DOCKER_SECONDS = 5
-ESTABLISHED, LISTEN = "01", "0A"
-"""States of sockets in /proc/net/tcp."""
 
 log = logging.getLogger(__name__)
 
@@ -93,8 +91,8 @@ def _clients_of(inventory: Inventory, docker_host: str, container: str, ports: I
 
 def clients_in(table: str, ports: Iterable[int]) -> Counter[str]:
     """Connections to `ports` by the client's address, from /proc/net/tcp; none unless a server listens there. Pure."""
-    wanted = {f"{port:04X}" for port in ports}
-    rows = [row for row in map(str.split, table.splitlines()) if len(row) > 3 and row[1].rpartition(":")[2] in wanted]
-    if all(row[3] != LISTEN for row in rows):
+    wanted = set(ports)
+    sockets = [entry for entry in parse_sockets(table) if entry.local_port in wanted]
+    if all(entry.state != LISTEN for entry in sockets):
         return Counter()
-    return Counter(socket.inet_ntoa(bytes.fromhex(row[2].partition(":")[0])[::-1]) for row in rows if row[3] == ESTABLISHED)
+    return Counter(entry.remote_address for entry in sockets if entry.state == ESTABLISHED)

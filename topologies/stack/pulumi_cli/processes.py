@@ -13,6 +13,7 @@ from pathlib import Path
 
 from topologies.errors import Busy, InvalidInput
 from topologies.remedies import Remedy
+from topologies.util.tcp_sockets import listening_ports, parse_sockets
 from topologies.util.waiting import Deadline
 
 PROC = Path("/proc")
@@ -21,8 +22,6 @@ PLUGIN_PREFIXES = ("pulumi-language-", "pulumi-resource-")
 DYNAMIC_PROVIDER = ["-m", "pulumi.dynamic"]
 ENGINE_ADDRESS = re.compile(r"127\.0\.0\.1:(\d{1,5})")
 NAMESPACES = ("ns/pid", "ns/net")
-LISTENING = "0A"
-"""State of a socket in /proc/net/tcp."""
 
 
 @dataclass(frozen=True)
@@ -137,8 +136,8 @@ def answers(address: str) -> bool:
     engine = ENGINE_ADDRESS.fullmatch(address)
     if engine is None:
         return False
-    sockets = [line.split() for line in (PROC / "self/net/tcp").read_text().splitlines()[1:]]
-    return any(state == LISTENING and local.endswith(f":{int(engine[1]):04X}") for _, local, _, state, *_ in sockets)
+    sockets = parse_sockets((PROC / "self/net/tcp").read_text())
+    return int(engine[1]) in listening_ports(sockets)
 
 
 def _orphans(project: Path) -> Iterator[PluginProcess]:

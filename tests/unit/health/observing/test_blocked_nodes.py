@@ -15,12 +15,12 @@ from topologies.remedies import Remedy
 
 TABLE = """\
   sl  local_address rem_address   st
-   0: 00000000:18EC 00000000:0000 0A
-   1: 0A07D50A:18EC C807D50A:A001 01
-   2: 0A07D50A:18EC C807D50A:A002 01
-   3: 0A07D50A:18EC 0107D50A:A003 01
-   4: 0A07D50A:18EC 0107D50A:A004 06
-   5: 0A07D50A:A005 0B07D50A:18EC 01
+   0: 00000000:18EC 00000000:0000 0A 0:0 0:0 0 0 0 1
+   1: 0A07D50A:18EC C807D50A:A001 01 0:0 0:0 0 0 0 1
+   2: 0A07D50A:18EC C807D50A:A002 01 0:0 0:0 0 0 0 1
+   3: 0A07D50A:18EC 0107D50A:A003 01 0:0 0:0 0 0 0 1
+   4: 0A07D50A:18EC 0107D50A:A004 06 0:0 0:0 0 0 0 1
+   5: 0A07D50A:A005 0B07D50A:18EC 01 0:0 0:0 0 0 0 1
 """
 BUSY = "BUSY Redis is busy running a script. You can only call {} KILL or SHUTDOWN NOSAVE."
 DROPPED = "node-1 at 127.0.0.1:1 is not reachable: [SSL: UNEXPECTED_EOF_WHILE_READING]"
@@ -33,7 +33,7 @@ def judged(inventory, error, others=()):
 
 def test_clients_are_counted_by_address_while_a_server_listens():
     assert clients_in(TABLE, [6380]) == {"10.213.7.200": 2, "10.213.7.1": 1}
-    assert not clients_in(TABLE.replace(" 0A\n", " 07\n"), [6380])
+    assert not clients_in(TABLE.replace(" 0A ", " 07 "), [6380])
 
 
 @pytest.mark.parametrize("kind", ["SCRIPT", "FUNCTION"])
