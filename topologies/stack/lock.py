@@ -15,6 +15,7 @@ from topologies.errors import Busy
 from topologies.paths import state_folder
 from topologies.stack.pulumi_cli.backend import pulumi_home
 from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
+from topologies.util.file_locks import try_lock
 from topologies.util.progress import Report
 
 UPDATE = "update"
@@ -153,13 +154,9 @@ class Locks:
     def _running(self, tasks: tuple[str, ...]) -> str | None:
         """The first of `tasks` whose lock is held."""
         for task in tasks:
-            try:
-                with self._path(task).open() as file:
-                    fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
-            except FileNotFoundError:
-                continue
-            except BlockingIOError:
-                return task
+            with suppress(FileNotFoundError), self._path(task).open() as file:
+                if not try_lock(file, shared=True):
+                    return task
         return None
 
 

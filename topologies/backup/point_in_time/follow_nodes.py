@@ -4,7 +4,6 @@ In the agent's container `/nodes/NAME` is the data volume of a node, read-only, 
 """
 
 import contextlib
-import fcntl
 import time
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
@@ -22,6 +21,7 @@ from topologies.servers.replies import info_fields, text
 from topologies.servers.server_connection import Refused
 from topologies.spec.ports_and_subnets import FILES_OCTET
 from topologies.stack.inventory import Access, database_count
+from topologies.util.file_locks import try_lock
 
 NODES, ARCHIVE = Path("/nodes"), Path("/archive")
 
@@ -176,8 +176,6 @@ class NodeFollower:
 def locked() -> Iterator[None]:
     """Keep other agents from writing to the volume; raises Busy."""
     with (ARCHIVE / "lock").open("a") as file:
-        try:
-            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except OSError:
-            raise Busy("another archiver is at work on this stack") from None
+        if not try_lock(file):
+            raise Busy("another archiver is at work on this stack")
         yield

@@ -1,7 +1,6 @@
 """The folder on a stack's backup volume that outlives jobs: password, secrets, notes, restic's cache, and the lock of jobs."""
 
 import contextlib
-import fcntl
 import itertools
 import json
 import os
@@ -9,12 +8,13 @@ import secrets
 import time
 from collections.abc import Iterator
 from pathlib import Path
-from typing import IO, Any
+from typing import Any
 
 from topologies.backup.docker_objects import HOME
 from topologies.backup.repository.manifest import make_id
 from topologies.backup.repository.restic import SSH_KEY, SSH_KNOWN_HOSTS
 from topologies.errors import Busy, InvalidInput, ToolkitError
+from topologies.util.file_locks import try_lock
 from topologies.util.waiting import Deadline
 
 BEGUN = "begun"
@@ -160,7 +160,7 @@ class BackupHome:
         """
         deadline = Deadline("the lock of the backups", ARCHIVE_BEGINS_SECONDS)
         with (self.folder / "lock").open("a+") as file:
-            while not _locks(file):
+            while not try_lock(file):
                 file.seek(0)
                 holder = file.read()
                 if holder != ARCHIVE_BEGINS or not deadline.pause(holder):
@@ -170,11 +170,3 @@ class BackupHome:
             file.write(what)
             file.flush()
             yield
-
-
-def _locks(file: IO[str]) -> bool:
-    try:
-        fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except OSError:
-        return False
-    return True

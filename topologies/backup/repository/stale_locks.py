@@ -19,6 +19,7 @@ from topologies.backup.repository.home import BackupHome
 from topologies.backup.repository.rest_server import rest_request
 from topologies.backup.repository.restic import Repository
 from topologies.spec.fields.backup import REST
+from topologies.util.file_locks import try_lock
 from topologies.util.plural import plural
 
 HOSTS, ARCHIVE_HOSTS = "hosts", "archive-hosts"
@@ -40,9 +41,9 @@ def ended(home: BackupHome, hosts: str = HOSTS) -> set[str]:
     """The hosts of jobs that have ended since the last call of `remove_abandoned_locks`."""
     found = set()
     for file in (home.folder / hosts).glob("*"):
-        with file.open() as held, contextlib.suppress(BlockingIOError):
-            fcntl.flock(held, fcntl.LOCK_SH | fcntl.LOCK_NB)
-            found.add(file.name)
+        with file.open() as held:
+            if try_lock(held, shared=True):
+                found.add(file.name)
     return found
 
 
