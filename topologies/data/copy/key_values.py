@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Self
 
-from topologies.servers.resp import packed
+from topologies.servers.resp import packed, restore_command
 
 READ_VALUES = (Path(__file__).parent / "read_values.lua").read_bytes()
 LARGE_BYTES = 16 << 20
@@ -34,7 +34,7 @@ class KeyValues:
     def write_commands(self) -> list[bytes]:
         """One command for each value, ready for the wire. SET costs both servers less than DUMP and RESTORE."""
         return [
-            _set(key, value, expiry) if form == STRING else _restore(key, value, expiry)
+            _set(key, value, expiry) if form == STRING else packed(*restore_command(key, value, expiry, "REPLACE"))
             for key, value, expiry, form in zip(self.keys, self.values, self.expiries, self.forms, strict=True)
             if value is not None
         ]
@@ -44,9 +44,3 @@ def _set(key: bytes, value: bytes, expiry: int | bytes) -> bytes:
     if expiry == NO_EXPIRY:
         return b"*3\r\n$3\r\nSET\r\n$%d\r\n%b\r\n$%d\r\n%b\r\n" % (len(key), key, len(value), value)
     return packed(b"SET", key, value, b"PXAT", expiry)
-
-
-def _restore(key: bytes, dump: bytes, expiry: int | bytes) -> bytes:
-    if expiry == NO_EXPIRY:
-        return packed(b"RESTORE", key, b"0", dump, b"REPLACE")
-    return packed(b"RESTORE", key, expiry, dump, b"REPLACE", b"ABSTTL")

@@ -23,6 +23,7 @@ from topologies.data.server_digest import DigestReader
 from topologies.errors import CheckFailed
 from topologies.servers.capacity import ADD_CONSENT, more_memory
 from topologies.servers.key_connection import RawCommand
+from topologies.servers.resp import restore_command
 from topologies.servers.server_connection import Refused
 from topologies.spec.modules import search, time_series
 from topologies.stack.inventory import Inventory
@@ -195,7 +196,7 @@ class Merge:
 def _create(key: bytes, value: bytes, expiry: int | bytes, form: int) -> RawCommand:
     if form == STRING:
         return ("SET", key, value, "NX") if expiry == NO_EXPIRY else ("SET", key, value, "NX", "PXAT", expiry)
-    return ("RESTORE", key, 0, value) if expiry == NO_EXPIRY else ("RESTORE", key, expiry, value, "ABSTTL")
+    return restore_command(key, value, expiry)
 
 
 def _in_batches(keys: Sequence[Key]) -> Iterator[tuple[int, list[bytes]]]:

@@ -7,6 +7,7 @@ from contextlib import ExitStack, closing
 from topologies.data.copy.snapshot_requirements import used_databases
 from topologies.data.scratch_server import DUMP_SECONDS, ScratchConnection, ScratchServer, scratch_server
 from topologies.errors import CheckFailed
+from topologies.servers.resp import restore_command
 from topologies.servers.server_connection import Refused
 from topologies.spec.modules import time_series
 from topologies.spec.modules.known import READ_TYPES
@@ -86,7 +87,7 @@ def _try_copies(session: ScratchConnection, trial: ScratchConnection, dumps: dic
         return f"key {repr(key[:100])[1:]} has the type {session.ask('TYPE', key).decode(errors='replace')} of a module"
 
     for key, dump in dumps.items():
-        trial.send("RESTORE", key, 0, dump)
+        trial.send(*restore_command(key, dump, 0))
     for key in dumps:
         try:
             trial.receive()

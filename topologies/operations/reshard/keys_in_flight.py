@@ -16,6 +16,7 @@ from topologies.health.observing.observation import MIN_REPLICAS
 from topologies.health.observing.slots import ClusterSlots
 from topologies.remedies import Advice, Message, Remedy, advised
 from topologies.servers.key_connection import KeyLink, RawCommand
+from topologies.servers.resp import restore_command
 from topologies.servers.server_connection import Refused, worked
 from topologies.servers.slot_keys import KeyBatch
 from topologies.stack.inventory import Access
@@ -170,7 +171,7 @@ def _restore(link: KeyLink, keys: Sequence[KeyCopy]) -> list[Any]:
     """
     commands: list[RawCommand] = []
     for key in keys:
-        restore = ("EXISTS", key.name) if key.dump is None else ("RESTORE", key.name, key.expires_ms, key.dump, "ABSTTL")
+        restore = ("EXISTS", key.name) if key.dump is None else restore_command(key.name, key.dump, key.expires_ms)
         commands += [("ASKING",), restore]
     _, needed = worked(link.raw([("CONFIG", "GET", MIN_REPLICAS)])[0])
     lift, reset = ("CONFIG", "SET", MIN_REPLICAS, 0), ("CONFIG", "SET", MIN_REPLICAS, needed)
