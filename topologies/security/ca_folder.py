@@ -9,7 +9,6 @@ import tempfile
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
-from ipaddress import ip_address
 from pathlib import Path
 from typing import Any
 
@@ -22,6 +21,7 @@ from topologies.errors import InvalidInput
 from topologies.remedies import guide
 from topologies.security.certificate_authority import Authority, has_signed, issue
 from topologies.spec.fields.stack import Spec
+from topologies.util.addresses import is_ip_address
 from topologies.util.tls import client_context
 from topologies.util.user_files import read_pem
 
@@ -77,7 +77,7 @@ def read_ca_folder(folder: Path, reached_as: Mapping[str, Sequence[str]], now: d
             )
             break
         chain, key = _read_certificates(folder / f"{name}.crt"), _read_key(folder / f"{name}.key")
-        addresses = [one for one in names if _is_address(one)]
+        addresses = [one for one in names if is_ip_address(one)]
         found = [*_node_problems(f"{name}.crt", chain, trusted, addresses, moment)]
         if chain[0].public_key() != key.public_key():
             found.append(f"{name}.key is not the key of the certificate in {name}.crt")
@@ -253,14 +253,6 @@ def _extension(certificate: x509.Certificate, kind: type[x509.ExtensionType]) ->
         return certificate.extensions.get_extension_for_class(kind).value
     except x509.ExtensionNotFound:
         return None
-
-
-def _is_address(name: str) -> bool:
-    try:
-        ip_address(name)
-    except ValueError:
-        return False
-    return True
 
 
 def _name(name: x509.Name) -> str:

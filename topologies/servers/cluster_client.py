@@ -9,6 +9,8 @@ import redis
 from redis.cluster import ClusterNode, RedisCluster
 from redis.exceptions import RedisClusterException, SlotNotCoveredError
 
+from topologies.util.addresses import split_address
+
 NO_NODE_ANSWERS = ("cannot be connected", "Cluster mode is not enabled")
 """In messages of redis-py when no node of a cluster answers, or all answer with errors when asked for the slots."""
 
@@ -35,8 +37,7 @@ class MappedCluster(RedisCluster):
         known = super().get_node(host, port, node_name)  # type: ignore[no-untyped-call]
         if known is not None or not node_name:
             return known
-        address, _, announced = node_name.rpartition(":")
-        where = self.nodes_manager.remap_host_port(address, int(announced))
+        where = self.nodes_manager.remap_host_port(*split_address(node_name))
         cluster_node: Any = ClusterNode
         known = super().get_node(*where)  # type: ignore[no-untyped-call]
         return known or self.nodes_manager.nodes_cache.setdefault(f"{where[0]}:{where[1]}", cluster_node(*where, "primary"))

@@ -20,6 +20,7 @@ from topologies.errors import Unreachable
 from topologies.remedies import Message, Remedy, advised
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.inventory import Inventory
+from topologies.util.addresses import split_address
 
 ANSWER_SECONDS = 2
 BRIDGE_ID_LENGTH = 12
@@ -89,7 +90,7 @@ def with_direct_addresses(connection: Mapping[str, Any], inventory: Inventory) -
             return {announced: behind.get(place, place) for announced, place in value.items()}
         if name in ("nodes", "sentinels", "startup_nodes"):
             published = (f"{host}:{int(port)}" for host, port in value)  # Pulumi's state may hold a port as 6379.0
-            return [[host, int(port)] for host, port in (behind.get(place, place).split(":") for place in published)]
+            return [list(split_address(behind.get(place, place))) for place in published]
         return value
 
     changed = {**connection, "host": {name: direct(name, value) for name, value in connection["host"].items()}}

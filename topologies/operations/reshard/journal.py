@@ -29,6 +29,7 @@ from topologies.servers.server_connection import Refused
 from topologies.stack.inventory import Access, Inventory
 from topologies.stack.runs import is_dead, this_run
 from topologies.util import real_time as time
+from topologies.util.addresses import split_address
 from topologies.util.user_name import user_name
 from topologies.util.waiting import Deadline
 
@@ -306,8 +307,8 @@ class Journal:
                 )
             if code not in ("MOVED", "ASK"):
                 raise reply
-            address, _, port = rest.split()[1].rpartition(":")
-            entry = self._inventory.at(address, int(port))
+            address, port = split_address(rest.split()[1])
+            entry = self._inventory.at(address, port)
             if entry is None:
                 raise Unreachable(f"the slot of the journal is served by {address}:{port}, which is no node of this stack")
             asking = code == "ASK"

@@ -20,6 +20,7 @@ from topologies.servers.timeouts import DEFAULT_TIMEOUTS
 from topologies.spec.fields.standby import StandbyOf
 from topologies.stack.inventory import Access, Inventory
 from topologies.stack.program_project import SavedOutputs
+from topologies.util.addresses import split_address
 from topologies.util.user_files import read_pem, read_user_text
 
 
@@ -81,8 +82,9 @@ class Source:
 
 class _SiteConnection(ServerConnection[Reply]):
     def __init__(self, source: Source, address: str) -> None:
-        host, _, port = address.partition(":")
-        connection = new_connection((host, int(port)), "backup", source.password, DEFAULT_TIMEOUTS, decode=True, ca=source.ca)
+        connection = new_connection(
+            split_address(address), "backup", source.password, DEFAULT_TIMEOUTS, decode=True, ca=source.ca
+        )
         super().__init__(f"{address} of the source {source.name}", connection)
 
     def _explain(self, error: Exception) -> ToolkitError:
