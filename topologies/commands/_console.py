@@ -8,7 +8,7 @@ from rich.segment import Segment
 from rich.table import Table
 from rich.text import Text
 
-from topologies.commands._output import printable
+from topologies.commands._escapes import printable
 
 
 class PlainConsole(Console):

@@ -18,7 +18,7 @@ from typing import Annotated, Any
 import typer
 
 from topologies import __version__
-from topologies.commands._output import printable
+from topologies.commands._escapes import printable
 
 FILE_BYTES = 2 * 1024**2
 OLD_FILES = 2

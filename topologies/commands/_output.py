@@ -4,16 +4,15 @@ import codecs
 import io
 import json
 import os
-import re
 import sys
 from typing import TYPE_CHECKING, Any
+
+from topologies.commands._escapes import escaped
 
 if TYPE_CHECKING:
     from rich.console import Console
 
 WIDTH_WITHOUT_TERMINAL = 120
-_CONTROL = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]")
-"""Characters that a terminal would act on: escape sequences, and changes of the writing direction."""
 _ASCII = {"…": "...", "─": "-", "▶": ">", "·": "*", "●": "*", "○": "o", "◇": "+", "├": "+", "└": "+", "×": "x", "±": "+-"}
 _ASCII_FALLBACK = "topologies.ascii"
 
@@ -26,11 +25,6 @@ def make_console(*, stderr: bool = False) -> "Console":
     if not console.is_terminal and "COLUMNS" not in os.environ:
         console.width = WIDTH_WITHOUT_TERMINAL
     return console
-
-
-def printable(text: str) -> str:
-    """The text with its control characters written as escapes, such as `\\x1b`."""
-    return _CONTROL.sub(lambda found: _escaped(found[0]), text)
 
 
 def print_json(data: Any) -> None:
@@ -59,8 +53,4 @@ def tolerate_any_locale() -> None:
 def _substitute(error: UnicodeError) -> tuple[str, int]:
     if not isinstance(error, UnicodeEncodeError):
         raise error
-    return "".join(_ASCII.get(letter) or _escaped(letter) for letter in error.object[error.start : error.end]), error.end
-
-
-def _escaped(letter: str) -> str:
-    return letter.encode("unicode_escape").decode()
+    return "".join(_ASCII.get(letter) or escaped(letter) for letter in error.object[error.start : error.end]), error.end
