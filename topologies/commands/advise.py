@@ -5,11 +5,10 @@ from pathlib import Path
 from typing import Annotated, Any
 
 import typer
-from rich import box
 from rich.console import Console
-from rich.table import Column, Table
 
 from topologies.commands._command import JsonOption, StackOption, make_console, print_json
+from topologies.commands._console import new_table
 from topologies.errors import ExitCode
 from topologies.remedies import Remedy
 from topologies.tuning.collect import collect
@@ -72,13 +71,8 @@ def _show(console: Console, found: TuningReport) -> None:
         for command in set_commands(sample.stack, advice):
             console.print(f"     {command}", style="cyan", markup=False, soft_wrap=True)
     if found.groups:
-        keys = Table(
-            "keys",
-            "type",
-            *(_right(name) for name in ("number", "memory", "share of memory", "without expiry")),
-            box=box.SIMPLE_HEAD,
-            pad_edge=False,
-        )
+        numbers = ("number", "memory", "share of memory", "without expiry")
+        keys = new_table("keys", "type", *numbers, numbers=numbers)
         for group in found.groups[:SHOWN]:
             cells = (
                 f"{group.keys:,.0f}",
@@ -89,12 +83,8 @@ def _show(console: Console, found: TuningReport) -> None:
             keys.add_row(group.pattern, group.type, *cells)
         console.print(keys, markup=False)
     if found.commands:
-        calls = Table(
-            "command",
-            *(_right(name) for name in ("calls/s", "node busy", "p50", "p99", "p99.9")),
-            box=box.SIMPLE_HEAD,
-            pad_edge=False,
-        )
+        timings = ("calls/s", "node busy", "p50", "p99", "p99.9")
+        calls = new_table("command", *timings, numbers=timings)
         for one in found.commands[:SHOWN]:
             latency = (milliseconds(value) for value in (one.p50, one.p99, one.p999))
             calls.add_row(one.command, f"{one.calls_per_second:,.1f}", f"{one.load:.1%}", *latency)
@@ -110,10 +100,6 @@ def _show(console: Console, found: TuningReport) -> None:
         style="bold yellow" if count else "green",
         markup=False,
     )
-
-
-def _right(name: str) -> Column:
-    return Column(name, justify="right", no_wrap=True)
 
 
 def data(found: TuningReport) -> dict[str, Any]:

@@ -25,10 +25,8 @@ from pathlib import Path
 from typing import Annotated, Any
 
 import typer
-from rich import box
 from rich.console import Console
 from rich.progress import BarColumn, DownloadColumn, Progress, TaskID, TextColumn, TransferSpeedColumn
-from rich.table import Table
 from rich.text import Text
 
 from topologies.backup.agent.schedule import rehearsal_due
@@ -41,6 +39,7 @@ from topologies.backup.restore.rehearsal import METHODS, opened_with_key, rehear
 from topologies.backup.stack_backups import StackBackups
 from topologies.backup.verified_backup import create_verified
 from topologies.commands._command import JsonOption, NameOption, make_console, new_app, print_json, stack_of
+from topologies.commands._console import new_table
 from topologies.commands._fitting_table import FittingTable
 from topologies.data.digest import Comparison, compare_copies, of_data
 from topologies.errors import ExitCode, Unreachable, UsageError
@@ -141,9 +140,9 @@ def show_command(
         return
     console = make_console()
     console.print(f"backup {made.id} of stack {made.stack}: {made.topology}, {made.engine} {made.version}")
-    table = Table(box=box.SIMPLE_HEAD, pad_edge=False)
-    for name in ("shard", "slots", "read from", "offset", "cut", "keys", "size", "sha256"):
-        table.add_column(name, justify="right" if name in ("offset", "keys", "size") else "left")
+    table = new_table(
+        "shard", "slots", "read from", "offset", "cut", "keys", "size", "sha256", numbers=("offset", "keys", "size")
+    )
     for shard in made.shards:
         slots = format_slots(shard.slots) or "all"
         cut = datetime.fromtimestamp(shard.cut).astimezone().isoformat(timespec="milliseconds")

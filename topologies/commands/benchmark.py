@@ -5,11 +5,10 @@ from statistics import median
 from typing import Annotated
 
 import typer
-from rich import box
 from rich.console import Console
-from rich.table import Column, Table
 
 from topologies.commands._command import JsonOption, StackOption, make_console, print_json
+from topologies.commands._console import new_table
 from topologies.errors import ExitCode, InvalidInput
 from topologies.tuning.benchmark.measure import run as run_benchmark
 from topologies.tuning.benchmark.result import FIGURES, Comparison, LoadSettings, Result, Round, compare, read_result
@@ -67,16 +66,15 @@ def _read(path: Path) -> Result:
 
 
 def _show(console: Console, result: Result, compared: tuple[Comparison, ...]) -> None:
-    def right(name: str) -> Column:
-        return Column(name, justify="right", no_wrap=True)
-
     if compared:
-        table = Table("", *map(right, ("before", "now", "change", "noise")), "verdict", box=box.SIMPLE_HEAD, pad_edge=False)
+        changes = ("before", "now", "change", "noise")
+        table = new_table("", *changes, "verdict", numbers=changes)
         for one in compared:
             cells = (f"{one.before:,.2f}", f"{one.after:,.2f}", f"{one.change:+.0%}", f"±{one.noise:.0%}", one.verdict)
             table.add_row(FIGURES[one.figure], *cells)
     else:
-        table = Table("", *map(right, ("median", "least", "most")), box=box.SIMPLE_HEAD, pad_edge=False)
+        spread = ("median", "least", "most")
+        table = new_table("", *spread, numbers=spread)
         for figure, name in FIGURES.items():
             values = result.values(figure)
             table.add_row(name, *(f"{value:,.2f}" for value in (median(values), min(values), max(values))))

@@ -14,9 +14,9 @@ from typing import Annotated
 
 import typer
 from rich.progress import Progress, TextColumn, TimeElapsedColumn
-from rich.table import Table
 
 from topologies.commands._command import JsonOption, StackOption, make_console, print_json
+from topologies.commands._console import new_table
 from topologies.data.digest import Comparison, Digest, compare_until_certain, of_data
 from topologies.data.server_digest import Watch
 from topologies.data.stack_digest import StackDigest, digest_stack
@@ -99,7 +99,7 @@ def as_data(found: StackDigest, comparison: Comparison | None) -> dict[str, obje
 
 def show(found: StackDigest, comparison: Comparison | None) -> None:
     console = make_console()
-    table = Table("node", "keys", "with expiry", "libraries", "changes meanwhile", "digest")
+    table = new_table("node", "keys", "with expiry", "libraries", "changes meanwhile", "digest")
     rows = [*found.nodes.items(), ("total", found.total)] if len(found.nodes) > 1 else list(found.nodes.items())
     for name, digest in rows:
         counts = (f"{value:,}" for value in (digest.all.keys, digest.expiring, len(digest.libraries), digest.changes))

@@ -3,11 +3,11 @@
 from collections.abc import Iterator, Sequence
 from dataclasses import asdict, dataclass
 
-from rich import box
 from rich.table import Table
 
 from topologies.backup.agent.notes import agent_problem
 from topologies.commands._command import JsonOption, StackOption, make_console, print_json
+from topologies.commands._console import new_table
 from topologies.docker.state.state_guard import answering_engines
 from topologies.errors import ExitCode, Unreachable
 from topologies.health.diagnosing.diagnosis import diagnose
@@ -42,9 +42,7 @@ def row_of(drift: Drift, advice: Sequence[Advice]) -> Row:
 
 
 def table(found: list[Row]) -> Table:
-    shown = Table(box=box.SIMPLE_HEAD, pad_edge=False)
-    for name in ("node", "what", "declared", "live", "what to do"):
-        shown.add_column(name, no_wrap=name in ("node", "what"))
+    shown = new_table("node", "what", "declared", "live", "what to do", unwrapped=("node", "what"))
     for row in found:
         shown.add_row(row.node or "(stack)", row.what, row.declared, row.live, row.remedy)
     return shown

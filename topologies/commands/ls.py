@@ -10,6 +10,7 @@ from rich.text import Text
 
 from topologies.checks.examination import examine_stack
 from topologies.commands._command import JsonOption, make_console, print_json
+from topologies.commands._console import new_table
 from topologies.commands._status import COLOURS
 from topologies.docker.engine.docker_context import DockerEndpoint, use_endpoint
 from topologies.docker.engine.engine_affinity import engine_of
@@ -164,11 +165,8 @@ def _source(stack: Stack) -> str:
 
 
 def table(rows: list[Row]) -> Table:
-    shown = Table(box=None, pad_edge=False, header_style="bold")
-    for name in ("stack", "topology", "engine", "nodes"):
-        shown.add_column(name, no_wrap=True)
-    shown.add_column("verdict", overflow="fold")
-    shown.add_column("declared in", overflow="fold")
+    short = ("stack", "topology", "engine", "nodes")
+    shown = new_table(*short, "verdict", "declared in", unwrapped=short, ruled=False)
     for row in rows:
         verdict = Text(row.verdict, style="dim" if row.state in (NOT_UP, OTHER_OWNER) else COLOURS[StackState(row.state)])
         shown.add_row(row.stack, row.topology, row.engine, str(row.nodes or ""), verdict, row.source)

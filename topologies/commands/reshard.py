@@ -15,10 +15,10 @@ import typer
 from rich.console import Console
 from rich.progress import BarColumn, TextColumn, TimeElapsedColumn
 from rich.progress import Progress as ProgressBar
-from rich.table import Table
 
 from topologies.commands._chosen_stack import YesOption
 from topologies.commands._command import JsonOption, NameOption, make_console, new_app, print_json, stack_of
+from topologies.commands._console import new_table
 from topologies.docker.state.state_guard import current_access
 from topologies.errors import CheckFailed, UsageError
 from topologies.health.diagnosing.guarantees import WHY_THREE, lacks_voters
@@ -219,9 +219,7 @@ def show_plan(console: Console, proposal: Proposal) -> None:
     if not proposal.moves:
         console.print(f"nothing to move: {proposal.goal} already")
         return
-    table = Table(box=None, pad_edge=False)
-    for name in ("from", "to", "slots", "", "keys", "about"):
-        table.add_column(name, justify="right" if name in ("slots", "keys", "about") else "left")
+    table = new_table("from", "to", "slots", "", "keys", "about", numbers=("slots", "keys", "about"), ruled=False)
     for move in proposal.moves:
         size = total([move], proposal.sizes)
         cells = (str(len(move.slots)), shorten(move.slots), f"{size.keys:,}", format_bytes(size.bytes))
