@@ -30,7 +30,7 @@ RULES = {
         {
             "servers/server_connection.py",
             "servers/probe_login.py",  # a refused login is its answer
-            "monitoring/kept_connection.py",  # it keeps an old connection until a new one works
+            "monitoring/lasting_connection.py",  # it keeps an old connection until a new one works
             "drills/load/slow_consumer.py",  # these two play applications
             "drills/load/connections.py",
         },

@@ -21,7 +21,7 @@ from urllib.parse import parse_qs, urlsplit
 from topologies.monitoring import image, networking, programs
 from topologies.monitoring.deliveries import Deliveries
 from topologies.monitoring.exposition import metrics_server
-from topologies.monitoring.info_metrics import exporter_has_failed, stand_in
+from topologies.monitoring.info_metrics import exporter_has_failed, metrics_from_info
 from topologies.monitoring.local_http import fetch
 from topologies.monitoring.networking import Networking
 from topologies.monitoring.open_alerts import OpenAlerts
@@ -139,7 +139,7 @@ class Agent:
         if not exporter_has_failed(exported):
             return exported
         connection.doubt()
-        return exported + stand_in(connection.ask)
+        return exported + metrics_from_info(connection.ask)
 
     def _state(self, stack: str) -> Mapping[str, Any]:
         """What `notifications.State` holds."""

@@ -1,6 +1,6 @@
-"""Stands in for redis_exporter while a server refuses new connections: the exporter opens one for every scrape.
+"""Replaces redis_exporter while a server refuses new connections: the exporter opens one for every scrape.
 
-The metrics that alerts need are read over the agent's kept connection and get the exporter's names, so their series continue.
+The metrics that alerts need are read over the agent's lasting connection and get the exporter's names, so their series continue.
 """
 
 import re
@@ -37,7 +37,7 @@ def exporter_has_failed(exported: str) -> bool:
     return "\nredis_up 0\n" in exported
 
 
-def stand_in(ask: Callable[..., Any]) -> str:
+def metrics_from_info(ask: Callable[..., Any]) -> str:
     """Read a server's metrics; empty if it does not answer. `ask` sends a command, and returns None without a reply."""
     fields = info_fields(ask("INFO", "all") or "")
     if fields.get("cluster_enabled") == "1" and fields.get("loading") == "0":

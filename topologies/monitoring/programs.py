@@ -12,7 +12,7 @@ from typing import Any
 from topologies.monitoring import image
 from topologies.monitoring.container_config import TEMPLATES, alertmanager_config, prometheus_config
 from topologies.monitoring.image import RUN
-from topologies.monitoring.kept_connection import Server
+from topologies.monitoring.lasting_connection import Server
 from topologies.monitoring.receivers import Receiver, split
 
 Stacks = Mapping[str, Mapping[str, Any]]

@@ -12,7 +12,7 @@ from typing import Any
 from topologies.errors import ToolkitError
 from topologies.health.observing.obstacles import Obstacle
 from topologies.monitoring.exposition import label_text
-from topologies.monitoring.kept_connection import KeptConnection, Server
+from topologies.monitoring.lasting_connection import LastingConnection, Server
 from topologies.security.certificate_lifetimes import alarm_time
 from topologies.servers.replies import Replication, role, server_info
 from topologies.servers.tls_handshake import ServedCertificate
@@ -29,7 +29,7 @@ class Roles:
 
     def __init__(self) -> None:
         self._pool = ThreadPoolExecutor(MOST_THREADS)
-        self._connections: dict[Server, KeptConnection] = {}
+        self._connections: dict[Server, LastingConnection] = {}
         self._questions: dict[Server, Future[Any]] = {}
         self._asking = Lock()
 
@@ -37,15 +37,15 @@ class Roles:
         """Set the servers to poll. Those that stay keep their connections."""
         with self._asking:
             before = self._connections
-            self._connections = {server: before.get(server) or KeptConnection(server) for server in servers}
+            self._connections = {server: before.get(server) or LastingConnection(server) for server in servers}
             for server in before.keys() - self._connections.keys():
                 self._close_when_idle(before[server])
 
-    def _close_when_idle(self, connection: KeptConnection) -> None:
+    def _close_when_idle(self, connection: LastingConnection) -> None:
         if question := self._questions.pop(connection.server, None):
             question.add_done_callback(lambda _: connection.close())
 
-    def connection_to(self, url: str) -> KeptConnection | None:
+    def connection_to(self, url: str) -> LastingConnection | None:
         return next((connection for server, connection in self._connections.items() if server.url == url), None)
 
     def ask(self) -> str:
@@ -65,7 +65,7 @@ class Roles:
             )
 
 
-def _role_reply(connection: KeptConnection) -> Any:
+def _role_reply(connection: LastingConnection) -> Any:
     connection.renew_if_due()
     reply = connection.ask("ROLE")
     # Only INFO identifies a standby. It is not needed for a replica of its own stack's primary.

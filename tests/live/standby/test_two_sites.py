@@ -28,7 +28,7 @@ from tests.live.two_sites import (
 from tests.waiting import wait_until
 from topologies.errors import ExitCode
 from topologies.health.observing.observation import observe_stack
-from topologies.monitoring.kept_connection import Server
+from topologies.monitoring.lasting_connection import Server
 from topologies.monitoring.roles import Roles
 from topologies.operations.converge.hand_back import sole_primary
 from topologies.operations.converge.standby_roles import demote, into_standby, send, stop_watching

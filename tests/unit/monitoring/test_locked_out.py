@@ -7,10 +7,10 @@ from redis.exceptions import ConnectionError as RedisConnectionError
 from redis.exceptions import ResponseError
 
 from topologies.health.observing.obstacles import Obstacle
-from topologies.monitoring import kept_connection
+from topologies.monitoring import lasting_connection
 from topologies.monitoring.alerts import AGENT_METRICS, ALERTS
-from topologies.monitoring.info_metrics import BY_INFO_FIELD, stand_in
-from topologies.monitoring.kept_connection import KeptConnection, Server
+from topologies.monitoring.info_metrics import BY_INFO_FIELD, metrics_from_info
+from topologies.monitoring.lasting_connection import LastingConnection, Server
 from topologies.monitoring.roles import Roles
 
 SERVER = Server("redis://monitor@10.0.0.1:6379", "pw", "", {"stack": "shop", "node": "node-1", "kind": "data"})
@@ -23,7 +23,7 @@ NOT_FROM_THE_EXPORTER = ("redis_node_", "redis_shard_", "redis_backup_", "redis_
 
 
 def stood_in():
-    return stand_in(lambda *command: INFO if command[0] == "INFO" else None)
+    return metrics_from_info(lambda *command: INFO if command[0] == "INFO" else None)
 
 
 def test_it_has_every_metric_of_the_exporter_that_an_alert_needs():
@@ -46,7 +46,7 @@ def test_its_series_are_those_of_the_exporter(series):
 
 
 def test_a_server_that_does_not_answer_has_no_metrics():
-    assert stand_in(lambda *_: None) == ""
+    assert metrics_from_info(lambda *_: None) == ""
 
 
 class FakeServer:
@@ -78,13 +78,13 @@ class FakeServer:
 @pytest.fixture
 def server(monkeypatch):
     fake = FakeServer()
-    monkeypatch.setattr(kept_connection, "new_connection", fake)
+    monkeypatch.setattr(lasting_connection, "new_connection", fake)
     monkeypatch.setattr("topologies.monitoring.roles.ANSWER_SECONDS", 60)
     return fake
 
 
 def test_a_connection_stays_when_the_server_accepts_no_other(server):
-    connection = KeptConnection(SERVER)
+    connection = LastingConnection(SERVER)
     connection.renew_if_due()
     server.refusal = "max number of clients reached"
     connection.doubt()

@@ -81,9 +81,9 @@ class ArchiveRepository:
         with _Reader(self._repository.read(newest.entry, SEGMENT_FILE)) as reader:
             return ArchiveIndex.of_data(reader.header()["catalogue"])
 
-    def add(self, pieces: Sequence[Piece], folder: Path, first: int, last: int, catalogue: ArchiveIndex | None) -> Segment:
+    def add(self, pieces: Sequence[Piece], folder: Path, first: int, last: int, index: ArchiveIndex | None) -> Segment:
         """Store pieces of the files below `folder`. The newest segment contains the index."""
-        header = {"pieces": [asdict(one) for one in pieces], "catalogue": catalogue.to_data() if catalogue else None}
+        header = {"pieces": [asdict(one) for one in pieces], "catalogue": index.to_data() if index else None}
         size = sum(one.size for one in pieces)
         tags = {"stack": self._stack, "owner": self._owner, "kind": "segment", "first": str(first), "last": str(last)}
         with self._repository.store(SEGMENT_FILE, tags, _patience(size)) as upload:

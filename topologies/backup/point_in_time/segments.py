@@ -95,11 +95,11 @@ def with_history(now: NodeArchive, before: NodeArchive | None) -> NodeArchive:
     )
 
 
-def retained(catalogue: ArchiveIndex, since: float) -> ArchiveIndex:
+def retained(index: ArchiveIndex, since: float) -> ArchiveIndex:
     """Return the index with only the files that are needed to restore the seconds from `since` (Unix time) on."""
-    newest = {archive.node: archive.folder for archive in sorted(catalogue.archives.values(), key=lambda one: one.covered)}
+    newest = {archive.node: archive.folder for archive in sorted(index.archives.values(), key=lambda one: one.covered)}
     kept = {}
-    for folder, archive in catalogue.archives.items():
+    for folder, archive in index.archives.items():
         if archive.covered < since and newest[archive.node] != folder:
             continue
         unneeded = set(obsolete(archive, since))
@@ -109,8 +109,8 @@ def retained(catalogue: ArchiveIndex, since: float) -> ArchiveIndex:
             increments=tuple(one for one in archive.increments if one.name not in unneeded),
         )
     named = {f"{folder}/{one.name}" for folder, archive in kept.items() for one in archive.increments}
-    files = {name: shipped for name, shipped in catalogue.files.items() if name in named}
-    return ArchiveIndex(catalogue.sequence, kept, files)
+    files = {name: shipped for name, shipped in index.files.items() if name in named}
+    return ArchiveIndex(index.sequence, kept, files)
 
 
 def redundant_segments(segments: Sequence[Segment]) -> list[Segment]:
@@ -128,15 +128,14 @@ def redundant_segments(segments: Sequence[Segment]) -> list[Segment]:
     return [one for place, one in enumerate(segments) if is_outdone(place, one)]
 
 
-def removable_segments(segments: Sequence[Segment], catalogue: ArchiveIndex) -> list[Segment]:
+def removable_segments(segments: Sequence[Segment], index: ArchiveIndex) -> list[Segment]:
     """Return the segments that are redundant or hold no file of the index. The newest segment is never removable."""
-    needed = [(one.first, one.last) for one in catalogue.files.values()]
+    needed = [(one.first, one.last) for one in index.files.values()]
     twice = set(redundant_segments(segments))
     return [
         one
         for one in segments
-        if one.last < catalogue.sequence
-        and (one in twice or not any(low <= one.last and one.first <= high for low, high in needed))
+        if one.last < index.sequence and (one in twice or not any(low <= one.last and one.first <= high for low, high in needed))
     ]
 
 
@@ -185,7 +184,7 @@ def _increments(node: NodeRestorePlan) -> Iterator[tuple[str, int]]:
         yield f"{node.folder}/{one.name}", 0 if is_later else one.whole_bytes
 
 
-def segments_with(names: Iterable[str], catalogue: ArchiveIndex, segments: Sequence[Segment]) -> list[Segment]:
+def segments_with(names: Iterable[str], index: ArchiveIndex, segments: Sequence[Segment]) -> list[Segment]:
     """Return the fewest segments that contain all stored parts of these files.
 
     A gap between segments is no error here, because the missing segment may have held no part of the file. The caller must
@@ -193,9 +192,9 @@ def segments_with(names: Iterable[str], catalogue: ArchiveIndex, segments: Seque
     """
     found: dict[str, Segment] = {}
     for name in names:
-        if name not in catalogue.files:
+        if name not in index.files:
             continue  # it is empty
-        shipped = catalogue.files[name]
+        shipped = index.files[name]
         number = shipped.first
         while following := [one for one in segments if number <= one.last and one.first <= shipped.last]:
             start = max(number, min(one.first for one in following))

@@ -48,7 +48,7 @@ class Uploader:
         self, store: ArchiveRepository, folder: Path, shards: Mapping[str, int], keep_seconds: float, slow: threading.Lock
     ) -> None:
         self._store, self._folder, self._shards, self._keep_seconds = store, folder, dict(shards), keep_seconds
-        self.catalogue = store.load()
+        self.index = store.load()
         self.current_until = 0.0
         self._bases_here: tuple[str, ...] = ()
         self._pieces: dict[int, Sequence[Piece]] = {}
@@ -59,7 +59,7 @@ class Uploader:
     def step(self) -> bool:
         """Store what is new; returns whether there is more."""
         found, pieces, whole = self._collect()
-        is_news = bool(pieces) or any(_differ(one, self.catalogue.archives.get(folder)) for folder, one in found.items())
+        is_news = bool(pieces) or any(_differ(one, self.index.archives.get(folder)) for folder, one in found.items())
         if is_news or time.monotonic() - self._stored_at > IDLE_SECONDS:
             self._add(found, pieces)
             self.current_until = (self.restorable() or (0, -1))[1] + 1.0
@@ -75,8 +75,8 @@ class Uploader:
             if self._tidying_failed:  # only the repository knows what was removed
                 self._store.load()
             self._tidying_failed = True
-            segments = removable_segments(self._store.segments, self.catalogue)
-            waiting = {*bases_of(self.catalogue.archives.values()), *self._bases_here}
+            segments = removable_segments(self._store.segments, self.index)
+            waiting = {*bases_of(self.index.archives.values()), *self._bases_here}
             bases = [name for name in self._store.bases if name not in waiting]
             if len(segments) >= FANOUT or bases or self._store.strays:
                 self._clear()  # first: the volume must not fill up because the repository refuses to delete
@@ -96,7 +96,7 @@ class Uploader:
             for name in self._bases_here:
                 if name not in self._store.bases:
                     self._store.add_base(name, self._folder)
-            run = mergeable(list(self._store.segments), list(self._pieces), self.catalogue.sequence)
+            run = mergeable(list(self._store.segments), list(self._pieces), self.index.sequence)
             if not run:
                 return
             numbers = range(run[0].first, run[-1].last + 1)
@@ -109,7 +109,7 @@ class Uploader:
 
     def restorable(self) -> tuple[int, int] | None:
         """The first and last second of the latest period that can be restored."""
-        found = restorable(one for one in self.catalogue.archives.values() if one.node in self._shards)
+        found = restorable(one for one in self.index.archives.values() if one.node in self._shards)
         return found[-1] if found else None
 
     def problems(self) -> list[str]:
@@ -133,7 +133,7 @@ class Uploader:
             taken = list(_up_to(new, SEGMENT_BYTES - sum(one.size for one in pieces)))
             pieces += taken
             here[archive.folder] = archive
-            known = self.catalogue.archives.get(archive.folder)
+            known = self.index.archives.get(archive.folder)
             if taken != new:
                 whole = False
                 archive = replace(archive, covered=known.covered if known else archive.looks[0].at)
@@ -142,37 +142,37 @@ class Uploader:
         return found, pieces, whole
 
     def _add(self, found: Mapping[str, NodeArchive], pieces: Sequence[Piece]) -> None:
-        number = self.catalogue.sequence + 1
-        files = dict(self.catalogue.files)
+        number = self.index.sequence + 1
+        files = dict(self.index.files)
         for one in pieces:
             first = files[one.name].first if one.name in files else number
             files[one.name] = StoredFile(one.offset + one.size, first, number)
-        catalogue = self._retained(ArchiveIndex(number, {**self.catalogue.archives, **found}, files))
-        self._store.add(pieces, self._folder, number, number, catalogue)
-        self.catalogue, self._pieces[number] = catalogue, pieces
+        index = self._retained(ArchiveIndex(number, {**self.index.archives, **found}, files))
+        self._store.add(pieces, self._folder, number, number, index)
+        self.index, self._pieces[number] = index, pieces
         self._stored_at = time.monotonic()
 
-    def _retained(self, catalogue: ArchiveIndex) -> ArchiveIndex:
-        return retained(catalogue, time.time() - self._keep_seconds)
+    def _retained(self, index: ArchiveIndex) -> ArchiveIndex:
+        return retained(index, time.time() - self._keep_seconds)
 
     def _new(self, archive: NodeArchive) -> Iterator[Piece]:
         for one in archive.increments:
             name = f"{archive.folder}/{one.name}"
-            start = self.catalogue.files[name].size if name in self.catalogue.files else 0
+            start = self.index.files[name].size if name in self.index.files else 0
             size = (self._folder / name).stat().st_size - start
             if size > 0:
                 yield Piece(name, start, size)
 
     def _stored(self, path: Path) -> Annotations:
         """What stands in the part of an increment that is in the repository."""
-        archive = self.catalogue.archives.get(str(path.parent.relative_to(self._folder)))
+        archive = self.index.archives.get(str(path.parent.relative_to(self._folder)))
         known = [one for one in archive.increments if one.name == path.name] if archive else []
         return annotations_of(known[0]) if known else UNREAD
 
     def _as_stored(self, archive: NodeArchive, pieces: Sequence[Piece]) -> NodeArchive:
         """An archive with the bases that are in the repository, and its increments read up to where they will be there."""
         ends = {one.name: one.offset + one.size for one in pieces}
-        known = self.catalogue.archives.get(archive.folder)
+        known = self.index.archives.get(archive.folder)
         increments: list[Increment] = []
         second: int | None = None
         for one in archive.increments:
@@ -195,20 +195,20 @@ class Uploader:
 
     def _newest(self) -> dict[str, NodeArchive]:
         """Of each node the archive that is known furthest."""
-        return {one.node: one for one in sorted(self.catalogue.archives.values(), key=lambda one: one.covered)}
+        return {one.node: one for one in sorted(self.index.archives.values(), key=lambda one: one.covered)}
 
     def _clear(self) -> None:
         """Remove files from the volume that are in the repository and that no recent second needs."""
         since = time.time() - SPOOL_SECONDS
         newest = self._newest()
-        for folder, archive in self.catalogue.archives.items():
+        for folder, archive in self.index.archives.items():
             is_over = folder != newest[archive.node].folder and archive.covered < since
             names = obsolete(archive, since)
             if is_over:
                 names = [*(one.name for one in archive.bases), *(one.name for one in archive.increments)]
             for name in names:
                 path = self._folder / folder / name
-                shipped = self.catalogue.files.get(f"{folder}/{name}")
+                shipped = self.index.files.get(f"{folder}/{name}")
                 with contextlib.suppress(FileNotFoundError):
                     if f"{folder}/{name}" in self._store.bases or (shipped and shipped.size == path.stat().st_size):
                         path.unlink()

@@ -1,4 +1,4 @@
-"""Commands that talk to containers: the Docker CLI, isolated from the Docker variables in the user's shell, or its stand-in."""
+"""Commands that talk to containers: the Docker CLI, isolated from the user's Docker variables, or `api_process.py`."""
 
 import os
 import shutil

@@ -37,11 +37,11 @@ _owner = _folder.name.rpartition("-")[2]
 
 def with_shared_relays(environment: Mapping[str, str]) -> dict[str, str]:
     """The environment for a child whose own children, such as Pulumi's Docker provider, shall use the relays of this command."""
-    path = os.pathsep.join((BIN, without_stand_in(environment)["PATH"]))
+    path = os.pathsep.join((BIN, without_wrapper(environment)["PATH"]))
     return {**environment, "PATH": path, FOLDER: str(_folder), PYTHON: sys.executable}
 
 
-def without_stand_in(environment: Mapping[str, str]) -> dict[str, str]:
+def without_wrapper(environment: Mapping[str, str]) -> dict[str, str]:
     """The environment in which `ssh` is the real one."""
     return {**environment, "PATH": os.pathsep.join(folder for folder in os.get_exec_path(environment) if folder != BIN)}
 
@@ -70,7 +70,7 @@ def _lock() -> int:
 
 
 def _start_relay(path: Path, destination: Destination) -> None:
-    import subprocess  # noqa: PLC0415 - slow for the stand-in, which seldom needs it
+    import subprocess  # noqa: PLC0415 - slow for the wrapper, which seldom needs it
 
     path.unlink(missing_ok=True)
     with socket.socket(socket.AF_UNIX) as listener:
@@ -80,7 +80,7 @@ def _start_relay(path: Path, destination: Destination) -> None:
         _relays.append(
             subprocess.Popen(
                 [sys.executable, "-IS", "-c", program, str(listener.fileno()), _owner, *destination],
-                env=without_stand_in(os.environ),
+                env=without_wrapper(os.environ),
                 pass_fds=[listener.fileno()],
                 stdin=subprocess.DEVNULL,
                 stdout=subprocess.DEVNULL,

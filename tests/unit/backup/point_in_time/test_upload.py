@@ -136,8 +136,8 @@ class Place:
     def fetched(self, moment: int) -> dict[str, bytes]:
         """The files of a moment as whoever restores on another machine gets them."""
         store = ArchiveRepository(self.memory, "shop", self.owner)  # type: ignore[arg-type]
-        catalogue = store.load()
-        plan = plan_stack(tuple(catalogue.archives.values()), moment)
+        index = store.load()
+        plan = plan_stack(tuple(index.archives.values()), moment)
         names = wanted(plan)
         target = self.folder / f"elsewhere-{time.monotonic_ns()}"
         bases = [f"{node.folder}/{node.base.name}" for node in plan.nodes]
@@ -172,7 +172,7 @@ def test_what_is_merged_while_it_is_read_is_read_anew_and_what_cannot_be_read_is
 
     def disturbed(entry: str, name: str) -> Iterator[bytes]:
         reads.append(entry)
-        if len(reads) == 3:  # after the catalogue for the plan, and that for the files
+        if len(reads) == 3:  # after the index for the plan, and that for the files
             if is_merged:
                 found, stored, data = place.memory.entries.pop(entry)
                 place.memory.keep(stored, {**found.tags, "merged": "1"}, data)
@@ -363,9 +363,9 @@ def test_what_no_second_of_the_window_needs_is_forgotten(place: Place) -> None:
     for value in (b"2", b"3", b"4"):
         place.write(value)
     assert len(place.store.bases) == 2
-    kept = retained(place.uploader.catalogue, place.now)
+    kept = retained(place.uploader.index, place.now)
     assert [one.name for one in next(iter(kept.archives.values())).bases] == ["appendonly.aof.2.base.rdb"]
-    assert list(kept.files) == [name for name in place.uploader.catalogue.files if "2.incr" in name]
+    assert list(kept.files) == [name for name in place.uploader.index.files if "2.incr" in name]
     place.uploader._keep_seconds = -10.0  # a window that ends in the future
     place.write(b"5")
     place.uploader.tidy()
@@ -382,10 +382,10 @@ def segments(*widths: tuple[int, int]) -> list[Segment]:
 
 
 def test_as_few_segments_as_possible_are_read() -> None:
-    catalogue = ArchiveIndex(9, {}, {"f": StoredFile(10, 2, 7)})
+    index = ArchiveIndex(9, {}, {"f": StoredFile(10, 2, 7)})
     known = segments((1, 4), (2, 2), (3, 3), (5, 5), (6, 7), (8, 8))
-    assert [one.entry for one in segments_with(["f", "empty"], catalogue, known)] == ["s1-4", "s5-5", "s6-7"]
-    assert [one.entry for one in segments_with(["f"], catalogue, segments((1, 4), (6, 7)))] == ["s1-4", "s6-7"]
+    assert [one.entry for one in segments_with(["f", "empty"], index, known)] == ["s1-4", "s5-5", "s6-7"]
+    assert [one.entry for one in segments_with(["f"], index, segments((1, 4), (6, 7)))] == ["s1-4", "s6-7"]
 
 
 def test_a_part_that_is_gone_is_noticed(place: Place) -> None:
@@ -398,8 +398,8 @@ def test_a_part_that_is_gone_is_noticed(place: Place) -> None:
 
 
 def test_segments_that_a_merged_one_holds_or_nobody_needs_are_superfluous_and_the_newest_never() -> None:
-    catalogue = ArchiveIndex(8, {ARCHIVE.folder: ARCHIVE}, {"f": StoredFile(10, 3, 7)})
-    found = removable_segments(segments((1, 2), (3, 4), (3, 3), (4, 4), (5, 8), (8, 8)), catalogue)
+    index = ArchiveIndex(8, {ARCHIVE.folder: ARCHIVE}, {"f": StoredFile(10, 3, 7)})
+    found = removable_segments(segments((1, 2), (3, 4), (3, 3), (4, 4), (5, 8), (8, 8)), index)
     assert [one.entry for one in found] == ["s1-2", "s3-3", "s4-4"]
 
 
@@ -413,9 +413,9 @@ def test_only_segments_that_follow_each_other_and_can_be_read_are_merged() -> No
 
 
 def test_of_segments_with_the_same_content_one_stays() -> None:
-    catalogue = ArchiveIndex(9, {}, {"f": StoredFile(10, 1, 9)})
+    index = ArchiveIndex(9, {}, {"f": StoredFile(10, 1, 9)})
     twice = [Segment("a", 1, 4), Segment("b", 1, 4), Segment("c", 2, 2), Segment("d", 9, 9)]
-    assert [one.entry for one in removable_segments(twice, catalogue)] == ["a", "c"]
+    assert [one.entry for one in removable_segments(twice, index)] == ["a", "c"]
 
 
 def test_what_was_merged_is_not_merged_again_before_it_is_forgotten() -> None:
@@ -430,12 +430,12 @@ def test_whatever_the_lanes_do_in_whatever_order_every_number_is_held(steps: lis
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(segments_module, "FANOUT", 3)
         for count, step in enumerate(steps):
-            catalogue = ArchiveIndex(newest, {}, {"f": StoredFile(1, 1, newest)})
+            index = ArchiveIndex(newest, {}, {"f": StoredFile(1, 1, newest)})
             if step == "add":
                 newest += 1
                 known.append(Segment(f"e{count}", newest, newest))
             elif step == "forget":
-                gone = removable_segments(known, catalogue)
+                gone = removable_segments(known, index)
                 known = [one for one in known if one not in gone]
             elif run := mergeable(known, range(1, newest + 1), newest):
                 known.append(Segment(f"e{count}", run[0].first, run[-1].last))

@@ -41,7 +41,7 @@ class Server:
     labels: Mapping[str, str] = field(hash=False)
 
 
-class KeptConnection:
+class LastingConnection:
     """Several threads may use it; one command runs at a time."""
 
     def __init__(self, server: Server) -> None:

@@ -11,7 +11,7 @@ import threading
 
 from topologies.util.ssh.destination import parse_arguments
 from topologies.util.ssh.http_messages import PIECE_BYTES
-from topologies.util.ssh.shared_relays import relay_socket, without_stand_in
+from topologies.util.ssh.shared_relays import relay_socket, without_wrapper
 
 FAILED = 255
 """The exit code of `ssh` for its own errors."""
@@ -20,7 +20,7 @@ FAILED = 255
 def main() -> None:
     try:
         if (destination := parse_arguments(sys.argv[1:])) is None:
-            os.execvpe("ssh", ["ssh", *sys.argv[1:]], without_stand_in(os.environ))  # noqa: S606 - no shell
+            os.execvpe("ssh", ["ssh", *sys.argv[1:]], without_wrapper(os.environ))  # noqa: S606 - no shell
         relay = socket.socket(socket.AF_UNIX)
         relay.connect(str(relay_socket(destination)))
         threading.Thread(target=_upload, args=(relay,), daemon=True).start()
