@@ -3,14 +3,12 @@
 import json
 import time
 from collections.abc import Callable, Collection, Iterator
-from dataclasses import replace
 from itertools import pairwise
 from typing import Any
 from urllib.parse import urlencode
 
 from topologies.docker.engine.location import is_engine_remote
-from topologies.drills.judge.evaluate import Repetition
-from topologies.drills.judge.verdict import Check, Verdict, worst
+from topologies.drills.judge.verdict import Check, Verdict
 from topologies.monitoring.alerts import ALERTS, Alert, filled
 from topologies.monitoring.shared_container import ask
 from topologies.stack.inventory import Inventory
@@ -134,12 +132,6 @@ def judge_state(name: str, fired: Collection[float], heal: float, still_fires: b
     if any(later - earlier > 1.5 for earlier, later in pairwise([*held, heal])):
         return f"{name} ended while the fault lasted"
     return f"{name} still fires after the heal" if still_fires else ""
-
-
-def with_check(repetition: Repetition, check: Check | None) -> Repetition:
-    if check is None:
-        return repetition
-    return replace(repetition, checks=(*repetition.checks, check), verdict=worst([repetition.verdict, check.verdict]))
 
 
 def _moments(expression: str, since: float, until: float) -> set[float]:

@@ -19,6 +19,9 @@ VERSION = 1
 CHUNK = 1000
 """How many writes of one lane share a key, a stream: with a key per write, each would take 100 bytes instead of 20."""
 
+NOTHING_HEALED = "nothing to heal"
+"""The text of a heal that only marks the end of a fault."""
+
 Kind = Literal["write", "read"]
 Outcome = Literal["ok", "fail", "info"]
 Stage = Literal["cut", "inject", "evidence", "survival", "effects", "heal", "healed", "unhealthy"]
@@ -47,7 +50,7 @@ class Client(NamedTuple):
 
 
 class Lane(NamedTuple):
-    """One sequence of writes by one client to one slot. `key` is a prefix; write n goes to `<key>:<n // CHUNK>`."""
+    """One sequence of writes by one client to one slot. The names of its streams begin with `key`."""
 
     lane: int
     client: int
@@ -187,6 +190,14 @@ class FinalRead(NamedTuple):
     error: str | None = None
 
 
+class KeyCount(NamedTuple):
+    """How many keys the primaries held before the load began, or after its keys were removed."""
+
+    at: int
+    moment: Literal["before", "after"]
+    keys: int
+
+
 class Event(NamedTuple):
     """What one instance (`actor`) of the workload `use` did from `start` to `end`.
 
@@ -250,6 +261,7 @@ Marker: TypeAlias = (
     | Stall
     | CpuWait
     | FinalRead
+    | KeyCount
     | Event
     | Tally
     | Note
@@ -260,7 +272,7 @@ Record: TypeAlias = Operation | Marker | Damage
 _MARKERS: dict[str, Any] = {
     "start": Start, "client": Client, "lane": Lane, "reserve": Reserve, "shed": Shed, "phase": Phase, "fault": Fault,
     "role": Role, "state": State, "replicas": Replicas, "stall": Stall, "cpu-wait": CpuWait,
-    "final": FinalRead, "event": Event, "tally": Tally, "note": Note, "end": End,
+    "final": FinalRead, "keys": KeyCount, "event": Event, "tally": Tally, "note": Note, "end": End,
 }  # fmt: skip
 _NAMES = {cls: name for name, cls in _MARKERS.items()}
 _HINTS = {cls: get_type_hints(cls) for cls in _NAMES}

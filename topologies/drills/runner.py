@@ -10,7 +10,7 @@ from pathlib import Path
 import redis
 
 from topologies.drills import steady_state, user_command
-from topologies.drills.alerts import ExpectedAlerts, alert_notes, with_check
+from topologies.drills.alerts import ExpectedAlerts, alert_notes
 from topologies.drills.definition import Drill
 from topologies.drills.faults.fault import Fault, Scene
 from topologies.drills.faults.power_switch import PowerSwitch
@@ -138,7 +138,7 @@ class DrillRunner:
         if not remarks.problems:
             remarks.notes += remove_own_kept_files(self._access, kept_before)
         judged = recording.judge(self._criteria)
-        repetitions = [with_check(repetition, self._alert_checks.get(repetition.number)) for repetition in judged]
+        repetitions = [repetition.with_check(self._alert_checks.get(repetition.number)) for repetition in judged]
         return recording.journal(self._setup(), repetitions, self._commands)
 
     def _run_repetition(self, number: int, recording: Recording) -> None:
@@ -193,13 +193,14 @@ class DrillRunner:
             fault = self._create_fault(run, target, nodes)
             run.report(f"{self._load.summary}; target {', '.join(fault.names)}")
             warm_up_seconds = command.warm_up_left if command else 0.0
+            reach_seconds = self._drill.limits.reach_seconds if self._drill.limits else 0.0
             scenario = OneFault(
                 run=run,
                 target=target,
                 drill=self._drill,
                 fault=fault,
                 alerts=ExpectedAlerts(target.access.inventory, self._drill.alerts),
-                steady_seconds=max(self._drill.steady_seconds, 2 * self._load.request_timeout, warm_up_seconds),
+                steady_seconds=max(self._drill.steady_seconds, 2 * self._load.request_timeout, warm_up_seconds, reach_seconds),
                 recovery_seconds=self._recovery_seconds(target),
                 check_roles=request.check_roles and run.number == request.repetitions,
             )

@@ -99,6 +99,12 @@ class Repetition:
     def outcome(self, name: str) -> ObjectiveResult | None:
         return next((outcome for outcome in self.outcomes if outcome.name == name), None)
 
+    def with_check(self, check: Check | None) -> "Repetition":
+        """With one more check, which does not follow from the history."""
+        if check is None:
+            return self
+        return replace(self, checks=(check, *self.checks), verdict=worst([self.verdict, check.verdict]))
+
     @property
     def hit(self) -> tuple[ShardWindow, ...]:
         """What clients on the main side observed on the shards that were hit."""
@@ -128,7 +134,7 @@ class RepetitionJudge:
         self._quality = HistoryQuality()
         self._ledger = WriteLedger()
         self._lost = LostWrites(self._ledger, self._quality)
-        self._unavailability = Unavailability(criteria.slots_move)
+        self._unavailability = Unavailability(by_client=criteria.slots_move or not criteria.writes_name_nodes)
         self._stale = StaleReads()
         self._split_brain = SplitBrain(criteria.slots_move)
         self._one_primary = OnePrimary(criteria.shards, criteria.nodes)
@@ -245,6 +251,7 @@ class RepetitionJudge:
             lost=self._lost.count,
             lost_span=self._lost.span_seconds,
             lost_is_complete=self._lost.is_complete,
+            lost_open_end=self._lost.open_end,
             two_primaries=self._split_brain.seconds,
             two_primaries_is_complete=self._split_brain.is_complete,
             redundancy=self._redundancy.seconds,

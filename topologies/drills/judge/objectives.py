@@ -15,6 +15,7 @@ from topologies.spec.failure_policy import FailurePolicy
 from topologies.spec.fields.backup import BackupObjectives, BackupSettings
 from topologies.spec.objectives import Budget, Limit, Objectives
 from topologies.stack.inventory import Inventory
+from topologies.util.plural import plural
 
 
 def policy_of(inventory: Inventory, waits: bool = False) -> FailurePolicy:
@@ -86,6 +87,8 @@ class Measured:
     two_primaries: float
     two_primaries_is_complete: bool
     redundancy: float | None
+    lost_open_end: str | None = None
+    """Why the loss may be longer than `lost_span`, although every write was read back."""
     stalled: float = 0.0
     """For how long the machine stalled during the load."""
     copies_waited: float = 0.0
@@ -141,7 +144,7 @@ def _compare_unavailable(objectives: Objectives, policy: FailurePolicy | None, m
     if measured.still_refusing:
         text = f"a shard still refused writes when the load ended, for {measured.still_refusing:.3f} s"
         return ObjectiveResult(name, "recovers", None, measured.still_refusing, Verdict.FALSE, text)
-    text = f"writes refused for {_seconds(value)}"
+    text = f"writes stopped for {_seconds(value)}"
     if limit == "any":
         return ObjectiveResult(name, "measured only", None, value, _verdict(inf, value), text)
     if limit == "bound":
@@ -164,16 +167,23 @@ def _compare_others(objectives: Objectives, measured: Measured) -> ObjectiveResu
 
 def _compare_lost(objectives: Objectives, measured: Measured) -> ObjectiveResult:
     budget = objectives.lost.get(measured.kind, 0.0)
-    count, is_complete = float(measured.lost), measured.lost_is_complete
-    text = f"{measured.lost:,} acknowledged writes lost"
-    more = "" if is_complete else "; not every acknowledged write could be read back, so there may be more"
+    text = f"{plural(measured.lost, 'acknowledged write')} lost"
+    if measured.lost:
+        text += f", {'at least ' if measured.lost_open_end else ''}{measured.lost_span:.2f} s of writes"
+    if budget not in ("any", 0):
+        text += f"; allowed: {budget:g} s"
+    if measured.lost_open_end:
+        text += f"; {measured.lost_open_end}"
+    is_complete = measured.lost_is_complete
+    if not is_complete:
+        text += "; not every acknowledged write could be read back, so there may be more"
+    count = float(measured.lost)
     if budget == "any":
-        return ObjectiveResult("lost", "measured only", None, count, _verdict(inf, count, is_complete), text + more)
+        return ObjectiveResult("lost", "measured only", None, count, _verdict(inf, count, is_complete), text)
     if budget == 0:
-        return ObjectiveResult("lost", "none", 0.0, count, _verdict(0, count, is_complete), text + more)
-    span = measured.lost_span
-    text = f"{text}, {_seconds(span)} of writes{more}"
-    return ObjectiveResult("lost", f"{budget:g} s of writes", budget, span, _verdict(budget, span, is_complete), text)
+        return ObjectiveResult("lost", "none", 0.0, count, _verdict(0, count, is_complete), text)
+    verdict = _verdict(budget, measured.lost_span, is_complete and not measured.lost_open_end)
+    return ObjectiveResult("lost", f"{budget:g} s of writes", budget, measured.lost_span, verdict, text)
 
 
 def _compare_two_primaries(objectives: Objectives, policy: FailurePolicy | None, measured: Measured) -> ObjectiveResult | None:

@@ -6,18 +6,21 @@ buckets, so every gap of that length or more is known to the nanosecond. Shorter
 
 from array import array
 from bisect import bisect_left, bisect_right
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
 BUCKET = 10_000_000
 """Nanoseconds; also the shortest outage that is reported."""
+STALL = 100_000_000
+"""Nanoseconds. A write that takes this much longer than usual has met a stall, even if it is acknowledged in the end."""
+USUAL_SAMPLES = 500
 _GROW = 4096
 
 
 class Outage(NamedTuple):
     """From `start` to `end` no write was acknowledged, though some were due. `end` is None if it never ended.
 
-    `refused` of them were sent; the others came too late for that.
+    `refused` of them were sent and failed; the others came too late for that, or were acknowledged at its end.
     """
 
     start: int
@@ -27,6 +30,24 @@ class Outage(NamedTuple):
     def seconds(self, until: int) -> float:
         """Its length; an outage that never ended counts up to `until`, the end of the observation."""
         return ((self.end if self.end is not None else until) - self.start) / 1e9
+
+
+class Latencies:
+    """Tells stalls from the time that writes usually take, which is long with a distant server or a wait for disks."""
+
+    def __init__(self) -> None:
+        self._first: list[tuple[int, int]] = []
+
+    def add(self, start: int, end: int) -> None:
+        """A write was acknowledged."""
+        if len(self._first) < USUAL_SAMPLES:
+            self._first.append((start, end))
+
+    def shortest_stall(self, fault: int) -> int:
+        """STALL beyond twice the 90th percentile of the writes before the `fault`."""
+        durations = sorted(end - start for start, end in self._first if end <= fault)
+        usual = durations[len(durations) * 9 // 10] if durations else 0
+        return 2 * usual + STALL
 
 
 class WriteTimes:
@@ -137,6 +158,16 @@ class WriteTimes:
             elif high > start:
                 outages.append(Outage(start, high, count))
         return tuple(outages)
+
+    def stalls(self, slow_writes: Iterable[tuple[int, int]], shortest: int) -> tuple[Outage, ...]:
+        """Every period of at least `shortest` in which one of the `slow_writes` waited, and no write was acknowledged."""
+        gaps = list(self.gaps(shortest))
+        highs = [high for _, high in gaps]
+        start_by_end: dict[int, int] = {}
+        for start, end in slow_writes:
+            for low, high in gaps[bisect_right(highs, start) : bisect_right(highs, end)]:
+                start_by_end[high] = min(max(low, start), start_by_end.get(high, high))
+        return tuple(Outage(start, end, 0) for end, start in sorted(start_by_end.items()) if end - start >= shortest)
 
     def _never_ended(self, start: int, refused: int) -> tuple[Outage, ...]:
         return (Outage(start, None, refused),) if self.latest - start >= BUCKET else ()

@@ -3,6 +3,7 @@
 import contextlib
 from collections.abc import Callable, Iterable
 
+from topologies.drills.events import NOTHING_HEALED
 from topologies.drills.repetition import FaultLabel, RepetitionRun
 
 SCRIPT = "script"
@@ -47,7 +48,7 @@ class Steps:
     def end(self, settle_seconds: float) -> None:
         """After the last heal, wait until the target is healthy."""
         if self._awaits_heal:
-            self.record_heal("nothing to heal", began=self.run.now())
+            self.record_heal(NOTHING_HEALED, began=self.run.now())
         if problem := self.run.settle(settle_seconds):
             self.run.record(self._label(SCRIPT), "unhealthy", problem)
 

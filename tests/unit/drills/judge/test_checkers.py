@@ -80,12 +80,12 @@ def test_a_loss_that_a_later_write_would_hide_in_a_register_is_found() -> None:
     assert ledger_of(records_of(story))[0].figures["lost"] == 1
 
 
-def test_the_span_of_lost_writes_runs_from_the_first_to_the_last_lost_acknowledgement() -> None:
+def test_the_time_between_two_losses_is_no_time_of_lost_writes() -> None:
     story, lane = writes("o" * 10)
     story.audit(lost=[(lane, 4), (lane, 5), (lane, 8)])
     story.end()
     _, _, lost = ledger_of(records_of(story))
-    assert lost.span_seconds == pytest.approx(4.0)
+    assert lost.span_seconds == pytest.approx(2.0, abs=0.01)
 
 
 def test_the_time_in_which_a_node_refused_writes_is_no_time_of_lost_writes() -> None:
@@ -95,7 +95,15 @@ def test_the_time_in_which_a_node_refused_writes_is_no_time_of_lost_writes() -> 
     story.end()
     _, _, lost = ledger_of(records_of(story))
     assert lost.count == 5
-    assert lost.span_seconds == pytest.approx(3.0)
+    assert lost.span_seconds == pytest.approx(4.0, abs=0.01)
+
+
+@pytest.mark.parametrize(("lost_values", "is_minimum"), [((1, 2), True), ((2, 3), False), ((3, 4), True)])
+def test_a_loss_is_only_a_minimum_unless_kept_writes_enclose_it(lost_values, is_minimum):
+    story, lane = writes("oooo")
+    story.audit(lost=[(lane, value) for value in lost_values])
+    story.end()
+    assert ledger_of(records_of(story))[0].figures["lost_span_is_minimum"] is is_minimum
 
 
 def test_writes_that_are_far_apart_are_lost_for_the_whole_time() -> None:

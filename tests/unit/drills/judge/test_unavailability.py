@@ -8,8 +8,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.unit.drills.synthetic_history import Failover, Story, failover
-from topologies.drills.events import CpuWait, Lane, Stall
+from tests.unit.drills.synthetic_history import Failover, Story, failover, ns
+from topologies.drills.events import NOTHING_HEALED, CpuWait, Lane, Stall
 from topologies.drills.judge.checker import read_through
 from topologies.drills.judge.machine_stalls import MachineStalls
 from topologies.drills.judge.outages import BUCKET, Outage, WriteTimes
@@ -87,6 +87,44 @@ def test_a_refused_write_among_acknowledged_ones_is_no_outage() -> None:
     (window,) = windows_of(story)
     assert window.unavailable == 0
     assert window.refused == 1
+
+
+@pytest.mark.parametrize("by_client", [False, True])
+@pytest.mark.parametrize(
+    ("usual", "slow", "is_machine_stalled", "seconds"),
+    [(0.001, 0.4, False, 1.2), (0.001, 0.05, False, 0), (0.2, 0.4, False, 0), (0.001, 0.4, True, 0)],
+    ids=["a frozen server", "a short delay", "a distant server", "a frozen client"],
+)
+def test_stalls_below_the_timeout_are_downtime(by_client, usual, slow, is_machine_stalled, seconds):
+    story = Story()
+    lane = story.lane(1)
+    for number in range(10):
+        story.write(lane, number * 0.2, took=usual)
+    story.fault(2.0)
+    for start in (2.1, 2.6, 3.1):
+        story.write(lane, start, took=slow)
+    if is_machine_stalled:
+        story.records.append(Stall(ns(2.1), ns(3.5), "clients"))
+    checker = Unavailability(by_client)
+    read_through(story.records, [checker])
+    assert checker.windows()[0].unavailable == pytest.approx(seconds)
+
+
+def test_a_hidden_shard_that_stays_down_has_not_recovered():
+    story = crash(2.0, None)
+    steady(story, story.lane(1), 0, 8, step=0.005)
+    checker = Unavailability(by_client=True)
+    read_through(story.records, [checker])
+    assert checker.check().verdict is Verdict.FALSE
+
+
+@pytest.mark.parametrize(
+    ("heal", "text", "has_waited"), [(5.9, "started", True), (7, "started", False), (5.9, NOTHING_HEALED, False)]
+)
+def test_writes_that_came_back_only_with_the_heal_are_marked(heal, text, has_waited):
+    story = crash(2.0, 6.0)
+    story.fault(heal, "heal", text=text)
+    assert windows_of(story)[0].stopped_until_heal is has_waited
 
 
 def test_several_outages_add_up() -> None:
