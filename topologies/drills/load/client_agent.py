@@ -27,7 +27,7 @@ from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-from topologies.drills.events import FinalRead, encode
+from topologies.drills.events import encode
 from topologies.drills.load.client_thread import ClientThread
 from topologies.drills.load.connections import encrypt_for
 from topologies.drills.load.final_read import read_lane, remove_lane, without_evictable
@@ -132,17 +132,16 @@ class ClientAgent:
         """The final read of every lane."""
         chunks = 0
 
-        def record(final_read: FinalRead) -> None:
+        def read(client: ClientThread) -> None:
             nonlocal chunks
-            if may_have_evicted:
-                final_read = without_evictable(final_read)
-            with self._sending:
-                chunks += 1
-                self._send(encode(final_read).encode() + b"\n")
+            final_reads = read_lane(self._settings, client.lane, client.reserved, self._origin, seconds)
+            for final_read in without_evictable(final_reads) if may_have_evicted else final_reads:
+                with self._sending:
+                    chunks += 1
+                    self._send(encode(final_read).encode() + b"\n")
 
         with ThreadPoolExecutor(READERS) as pool:
-            for client in self.clients:
-                pool.submit(read_lane, self._settings, client.lane, client.reserved, self._origin, seconds=seconds, record=record)
+            list(pool.map(read, self.clients))
         return {"chunks": chunks}
 
     def tidy(self) -> dict[str, Any]:

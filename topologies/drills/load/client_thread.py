@@ -33,9 +33,10 @@ def content_of(run: str, lane: int, value: int, payload_bytes: int) -> str:
     return mark if payload_bytes <= len(mark) else mark.ljust(payload_bytes, ".")
 
 
-def key_of(prefix: str, value: int) -> str:
-    """The stream that holds write `value`."""
-    return f"{prefix}:{value // CHUNK}"
+def key_of(settings: ClientSettings, lane: LaneSettings, value: int) -> str:
+    """The stream that holds write `value`. On an external Redis a lane has only one, which a proxy keeps on one server."""
+    number = 0 if settings.external else value // CHUNK
+    return f"{lane.key}:{number}"
 
 
 class ClientThread(threading.Thread):
@@ -128,7 +129,7 @@ class ClientThread(threading.Thread):
     def _connect_first(self) -> None:
         """Connect before the plan begins: how long that takes is no part of the drill."""
         with contextlib.suppress(redis.RedisError, OSError):
-            self._connection().execute_command("EXISTS", key_of(self.lane.key, 1))
+            self._connection().execute_command("EXISTS", key_of(self._settings, self.lane, 1))
         self.connected.set()
 
     def _change_connection(self) -> None:
@@ -183,10 +184,10 @@ class ClientThread(threading.Thread):
         start = time.monotonic_ns()
         try:
             text = content_of(settings.run, lane.lane, value, settings.payload_bytes)
-            self._execute("XADD", key_of(lane.key, value), f"{value}-0", "v", text)
+            self._execute("XADD", key_of(settings, lane, value), f"{value}-0", "v", text)
             is_stored = True
             if settings.mode != "plain":
-                error_name = self._missing_confirmation(self._connection(), key_of(lane.key, value))
+                error_name = self._missing_confirmation(self._connection(), key_of(settings, lane, value))
                 outcome = "ok" if error_name is None else "info"
         except Exception as error:
             outcome, error_name = classify(error, self._request.sends, self._settings.retries)
@@ -227,7 +228,7 @@ class ClientThread(threading.Thread):
         self._request.begin()
         start = time.monotonic_ns()
         try:
-            key = key_of(self.lane.key, self.last_confirmed)
+            key = key_of(self._settings, self.lane, self.last_confirmed)
             value = newest_value(self._execute("XREVRANGE", key, "+", "-", "COUNT", 1))
         except Exception as error:
             outcome, error_name = "fail", classify(error, self._request.sends, self._settings.retries)[1]

@@ -1,7 +1,7 @@
 """The final read: what the stack holds of every lane, chunk by chunk."""
 
 import time
-from collections.abc import Callable
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from typing import Any
 
@@ -22,16 +22,8 @@ def _patient(settings: ClientSettings) -> ClientSettings:
     return replace(settings, connect_timeout=TIMEOUT_SECONDS, request_timeout=TIMEOUT_SECONDS)
 
 
-def read_lane(
-    settings: ClientSettings,
-    lane: LaneSettings,
-    last_value: int,
-    origin: int,
-    *,
-    seconds: float,
-    record: Callable[[FinalRead], None],
-) -> None:
-    """Read the values 1 to `last_value` of a lane. Chunks that cannot be read within `seconds` are recorded as errors."""
+def read_lane(settings: ClientSettings, lane: LaneSettings, last_value: int, origin: int, seconds: float) -> Iterator[FinalRead]:
+    """Read the values 1 to `last_value` of a lane. Chunks that cannot be read within `seconds` come with an error."""
     deadline = Deadline(f"the final read of lane {lane.lane}", seconds, PAUSE_SECONDS)
     client: connections.Client | None = None
     for first in range(0, last_value + 1, CHUNK):
@@ -41,17 +33,17 @@ def read_lane(
             try:
                 if client is None:
                     client = connections.connect(_patient(settings))
-                entries = client.execute_command("XRANGE", key_of(lane.key, first), "-", "+")
+                entries = client.execute_command("XRANGE", key_of(settings, lane, first), first, last)
             except Exception as error:
                 client = None
                 if not deadline.pause(error_name(error)):
                     now = time.monotonic_ns() - origin
-                    record(FinalRead(now, lane.lane, max(first, 1), last, (), (), None, error_name(error)))
+                    yield FinalRead(now, lane.lane, max(first, 1), last, (), (), None, error_name(error))
                     break
             else:
                 address = last_request().address
                 node = next((node.name for node in settings.nodes if (node.host, node.port) == address), None)
-                record(compare_chunk(entries, settings, lane.lane, first, last, time.monotonic_ns() - origin, node))
+                yield compare_chunk(entries, settings, lane.lane, first, last, time.monotonic_ns() - origin, node)
                 break
 
 
@@ -75,15 +67,20 @@ def compare_chunk(
     return FinalRead(at, lane, max(first, 1), last, ranges, tuple(wrong), node, None)
 
 
-def without_evictable(final_read: FinalRead) -> FinalRead:
-    """Take those values out of a read whose absence an eviction could explain, so that they count as unread.
+def without_evictable(reads_of_stream: Iterable[FinalRead]) -> Iterator[FinalRead]:
+    """Take those values out of the reads whose absence an eviction could explain, so that they count as unread.
 
     An eviction removes a whole stream, and the next write creates it again. So it explains only a gap at the beginning.
     """
-    if final_read.error is not None:
-        return final_read
-    first_present = final_read.present[0][0] if final_read.present else final_read.last + 1
-    return final_read._replace(first=first_present)
+    has_begun = False
+    for final_read in reads_of_stream:
+        if has_begun or final_read.error is not None:
+            yield final_read
+        elif final_read.present:
+            has_begun = True
+            yield final_read._replace(first=final_read.present[0][0])
+        else:
+            yield final_read._replace(first=final_read.last + 1)
 
 
 def _parse(entry: Any) -> tuple[int, str, list[str]]:
@@ -99,11 +96,11 @@ def remove_lane(settings: ClientSettings, lane: LaneSettings, last_value: int) -
     """Remove what a lane wrote; returns how many of its keys are left because nobody answered."""
     left = 0
     client: connections.Client | None = None
-    for first in range(0, last_value + 1, CHUNK):
+    for key in {key_of(settings, lane, first) for first in range(0, last_value + 1, CHUNK)}:
         try:
             if client is None:
                 client = connections.connect(_patient(settings))
-            client.execute_command("UNLINK", key_of(lane.key, first))
+            client.execute_command("UNLINK", key)
         except Exception:
             client = None
             left += 1

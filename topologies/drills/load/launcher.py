@@ -159,7 +159,7 @@ def start_process(
     libraries: tuple[str, ...] = LIMITS if "limiter-limits" in settings.get("workloads", ()) else ()
     libraries += POSTGRES if settings.get("origin_url") else ()
     code = base64.b64encode(pack(module, libraries))
-    process = ClientProcess(container.command() if container else [sys.executable, "-c"], module, keep, name)
+    process = ClientProcess(container.command() if container else [sys.executable, "-P", "-c"], module, keep, name)
     try:
         process.send(code)
         process.send(json.dumps(settings).encode())

@@ -13,8 +13,20 @@ from redis.connection import AbstractConnection
 
 from topologies.drills.events import Outcome
 
-REFUSALS = (redis.ResponseError, redis.BusyLoadingError, redis.AuthenticationError, redis.exceptions.AuthorizationError)
-"""Answers of a server that did nothing. redis-py treats the last three as connection errors."""
+REFUSALS = (
+    redis.ReadOnlyError,
+    redis.OutOfMemoryError,
+    redis.BusyLoadingError,
+    redis.AuthenticationError,
+    redis.exceptions.AuthorizationError,
+    redis.exceptions.NoPermissionError,
+    redis.exceptions.ClusterDownError,
+    redis.exceptions.AskError,
+    redis.exceptions.TryAgainError,
+)
+REFUSAL_CODES = ("NOREPLICAS ", "MISCONF ", "BUSY ", "WRONGTYPE ")
+"""Answers of a server that did nothing; redis-py has no class for these codes. Any other error may come from a proxy that has
+passed the request on."""
 TRACKED = frozenset({"XADD", "XREVRANGE", "XRANGE"})
 CONFIRMATIONS = frozenset({"WAIT", "WAITAOF"})
 
@@ -134,5 +146,6 @@ def classify(error: BaseException, sends: int, retries: int) -> tuple[Outcome, s
         first = first.__context__
     if sends == 0:
         return "fail", error_name(first)
-    was_refused = isinstance(first, REFUSALS) and (sends == 1 or retries == 0)
+    is_refusal = isinstance(first, REFUSALS) or str(first).startswith(REFUSAL_CODES)
+    was_refused = is_refusal and (sends == 1 or retries == 0)
     return ("fail" if was_refused else "info"), error_name(first)

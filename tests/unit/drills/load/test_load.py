@@ -90,6 +90,9 @@ def just(error: Exception) -> Callable[[], None]:
         (chain(redis.TimeoutError("Timeout reading from socket"), redis.BusyLoadingError("loading")), 1, "info", "timeout"),
         # The write was refused; then nobody answered: the write certainly did not happen.
         (chain(redis.exceptions.ClusterDownError("x"), redis.ConnectionError("cannot be connected")), 1, "fail", "clusterdown"),
+        # A proxy has passed the write on, and has given up waiting or has sent it twice.
+        (just(redis.ResponseError("upstream failure")), 1, "info", "responseerror"),
+        (just(redis.ResponseError(SMALLER)), 1, "info", "order"),
         (just(ValueError("what is this?")), 1, "info", "valueerror"),
     ],
 )  # fmt: skip
@@ -100,10 +103,10 @@ def test_an_error_is_a_failure_only_if_the_request_certainly_was_not_done(
 
 
 def test_with_retries_an_earlier_attempt_may_have_been_done() -> None:
-    refused = raised(just(redis.ResponseError(SMALLER)))
-    assert classify(refused, sends=1, retries=3) == ("fail", "order")
-    assert classify(refused, sends=2, retries=3) == ("info", "order")
-    assert classify(refused, sends=2, retries=0) == ("fail", "order"), "without retries only a redirection sends twice"
+    refused = raised(just(redis.ReadOnlyError("read only")))
+    assert classify(refused, sends=1, retries=3) == ("fail", "readonly")
+    assert classify(refused, sends=2, retries=3) == ("info", "readonly")
+    assert classify(refused, sends=2, retries=0) == ("fail", "readonly"), "without retries only a redirection sends twice"
 
 
 @given(st.text())
@@ -160,7 +163,7 @@ def test_lanes_are_dealt_evenly_to_the_shards_and_lie_in_their_slots(clients: in
     per_shard = Counter(lane.shard for lane in found)
     assert max(per_shard.values()) - min(per_shard.values(), default=0) <= 1
     for lane in found:
-        assert key_slot(key_of(lane.key, 1).encode()) == key_slot(key_of(lane.key, 5000).encode()) == lane.slot
+        assert key_slot(key_of(SETTINGS, lane, 1).encode()) == key_slot(key_of(SETTINGS, lane, 5000).encode()) == lane.slot
         low, high = SLOTS[lane.shard or 0][0]
         assert low <= (lane.slot or 0) <= high
         assert lane.key.startswith(KEY_PREFIX)
@@ -185,8 +188,8 @@ def test_clients_of_a_second_process_get_other_numbers_and_only_the_shards_asked
 def test_what_is_stored_names_the_one_write_and_can_be_padded() -> None:
     assert content_of("r1", 3, 7, 0) == "r1.3.7"
     assert len(content_of("r1", 3, 7, 64)) == 64
-    assert key_of("p", 999) == "p:0"
-    assert key_of("p", 1000) == "p:1"
+    assert key_of(SETTINGS, LANE, 999) == f"{LANE.key}:0"
+    assert key_of(SETTINGS, LANE, 1000) == f"{LANE.key}:1"
 
 
 def test_the_password_is_never_printed() -> None:
