@@ -20,7 +20,7 @@ from topologies.drills.drill_file import drill_named, json_schema
 from topologies.drills.external.address import Address
 from topologies.drills.external.external_redis import TIMEOUT_SECONDS, ExternalRedis, check_commands, check_options
 from topologies.drills.external.layout import Layout, LoginRefused, discover
-from topologies.drills.external.scenario import announcement, load_for
+from topologies.drills.external.scenario import Waits, announcement, load_for
 from topologies.drills.faults.heal import heal_stack, wait_until_healed
 from topologies.drills.faults.host_loss import PowerSwitch
 from topologies.drills.judge.verdict import Verdict
@@ -40,6 +40,7 @@ from topologies.migration.source_login import LOGIN_ADVICE, PASSWORD, LoginFiles
 from topologies.scripting import read_address
 from topologies.util.plural import plural
 from topologies.util.progress import Report
+from topologies.util.shell_secrets import redact, secrets_in
 from topologies.util.user_files import read_user_text
 
 app = new_app(help=__doc__)
@@ -203,8 +204,13 @@ def against(
         typer.Option(min=0, metavar="SECONDS", help="Seconds of acknowledged writes that a shard may lose; default: not judged."),
     ] = None,
     timeout: Annotated[
-        float, typer.Option(metavar="SECONDS", help="Limit of each wait: for an effect, for writes, for the servers to settle.")
+        float,
+        typer.Option(metavar="SECONDS", help="Limit of each wait: for a new primary, for writes, for servers to settle."),
     ] = TIMEOUT_SECONDS,
+    watch: Annotated[
+        float | None,
+        typer.Option(min=0, metavar="SECONDS", help="How long to watch after --inject; default: until a primary changes."),
+    ] = None,
     rate: Annotated[float, typer.Option(metavar="N", help="Writes per second of all clients together, at most.")] = Load.rate,
     clients: ClientsOption = Load.clients,
     prefix: Annotated[str, typer.Option(metavar="TEXT", help="The beginning of the drill's keys.")] = KEY_PREFIX,
@@ -223,15 +229,15 @@ def against(
 ) -> ExitCode:
     """Measure what your own fault costs on any Redis; it needs no stack.
 
-    Clients write while --inject runs, until writes are back. After --heal, every acknowledged write is read back.
+    Clients write while --inject runs, and until a primary has changed and writes are back. After --heal, every acknowledged
+    write is read back.
     """
     check_commands(inject, heal)
-    check_options(prefix, timeout)
+    check_options(prefix, Waits(timeout, watch))
     address, layout = log_in(read_address(url, LoginFiles(password_file, ca, cert, key, checks_hostname=not any_name)))
     console = make_console(stderr=True)
-    console.print(
-        address.redacted(f"The fault is `{inject}`, and " + (f"the heal is `{heal}`." if heal else "there is no heal."))
-    )
+    commands = f"The fault is `{inject}`, and " + (f"the heal is `{heal}`." if heal else "there is no heal.")
+    console.print(redact(commands, [*address.passwords, *secrets_in(inject), *secrets_in(heal or "")]))
     if dry_run:
         plan = announcement(address, layout, load_for(layout, clients=clients, rate=rate), prefix)
         if as_json:
@@ -250,6 +256,7 @@ def against(
         progress=progress_on(console),
         prefix=prefix,
         timeout_seconds=timeout,
+        watch_seconds=watch,
     ) as drill:
         external.inject(inject, heal=heal)
     directory = drill.report.directory
@@ -403,11 +410,13 @@ def show_journal(journal: Journal, directory: Path, *, with_notes: bool = False)
     """Print the figures and the result of a drill."""
     console = make_console()
     table = Table(title=f"{journal.drill.title} on {journal.stack}", title_justify="left", box=None, pad_edge=False)
-    for name in ("figure", "min", "median", "max", "", "allowed"):
+    is_one_run = len(journal.repetitions) == 1
+    for name in ("figure", *(["value"] if is_one_run else ["min", "median", "max"]), "", "allowed"):
         table.add_column(name, justify="left" if name in ("figure", "") else "right")
     for figure in journal.figures:
         digits = 3 if figure.unit == "s" else 0
-        numbers = [f"{value:,.{digits}f}" for value in (figure.least, figure.middle, figure.most)]
+        values = [figure.most] if is_one_run else [figure.least, figure.middle, figure.most]
+        numbers = [f"{value:,.{digits}f}" for value in values]
         limit = "" if figure.limit is None else f"{figure.limit:,.{digits}f}"
         table.add_row(figure.name, *numbers, figure.unit, limit)
     console.print(table)
@@ -419,7 +428,7 @@ def show_journal(journal: Journal, directory: Path, *, with_notes: bool = False)
             console.print(f"note: {note}")
     for problem in journal.problems:
         console.print(f"problem: {problem}")
-    console.print(f"{journal.result}: {journal.summary}")
+    console.print(f"{journal.word}: {journal.summary}")
     console.print(f"report: {directory / 'report.html'}")
 
 

@@ -3,8 +3,9 @@
 import contextlib
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
+from typing import Literal
 
-from topologies.drills.events import End, Note, Phase, Stage
+from topologies.drills.events import End, KeyCount, Note, Phase, Stage
 from topologies.drills.events import Fault as FaultRecord
 from topologies.drills.history import HistoryFile
 from topologies.drills.load.processes import LoadProcesses
@@ -57,6 +58,7 @@ class RepetitionRun:
     def begin(self, steady_seconds: float) -> None:
         """Start the load, and let it run undisturbed."""
         self.history.add(Phase(self.now(), "begin", self.number))
+        self._record_key_count("before")
         self.load.begin()
         self.phase("steady")
         self.hold(steady_seconds)
@@ -133,6 +135,13 @@ class RepetitionRun:
             self.remarks.notes.append(
                 f"{plural(left, 'key')} of the drill could not be removed from {self.target.description.name}"
             )
+        else:
+            self._record_key_count("after")
+
+    def _record_key_count(self, moment: Literal["before", "after"]) -> None:
+        keys = self.target.count_keys()
+        if keys is not None:
+            self.history.add(KeyCount(self.now(), moment, keys))
 
     @contextlib.contextmanager
     def always_heal(self, fault: str, heal: Callable[[], object]) -> Iterator[None]:

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 
 from topologies.drills.definition import Drill
 from topologies.drills.lock import drill_lock
-from topologies.drills.report.files import create_folder, save_report
+from topologies.drills.report.files import reserved_folder, save_report
 from topologies.drills.report.journal import Journal
 from topologies.drills.runner import DrillRequest, DrillRunner
 from topologies.drills.steady_state import STEADY_SECONDS
@@ -97,7 +97,7 @@ def run_unlocked(access: Access, request: DrillRequest, report_progress: Report)
 
     The caller holds the locks, or nobody else knows the stack.
     """
-    with _stack_for(access, request, report_progress) as (first_access, own_request):
+    with reserved_folder(request.directory), _stack_for(access, request, report_progress) as (first_access, own_request):
         own_access, deadline = first_access, time.monotonic() + REPEAT_SECONDS
         notes = own_request.notes
         for attempts_left in reversed(range(MAX_ATTEMPTS)):
@@ -129,7 +129,6 @@ def _stack_for(access: Access, request: DrillRequest, report_progress: Report) -
         return
     if misfit := request.drill.misfit(access.inventory):
         raise InvalidInput(misfit)
-    create_folder(request.directory)
     megabytes = request.drill.fault.megabytes
     note = f"This drill ran on a temporary twin of {access.inventory.stack}, with test disks of {megabytes} MiB."
     with twin_of(access.inventory, megabytes, report_progress) as twin:

@@ -103,6 +103,10 @@ class StackTarget(Target):
     def node_states(self, moment: str, at: int) -> list[State]:
         return steady_state.node_states(self.access, moment, at, slots=self.slots, run=self._run_id)
 
+    def count_keys(self) -> int | None:
+        primaries = [node for node in observe_stack(self.access).nodes if node.is_primary]
+        return sum(node.keys for node in primaries) if len(primaries) == len(self.shards) else None
+
     def show_phase(self, name: str) -> None:
         self._show_phase(name)
 

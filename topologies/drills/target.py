@@ -59,6 +59,10 @@ class Target(ABC):
         """The role and the view of every node, if the drill may ask for them."""
         return []
 
+    @abstractmethod
+    def count_keys(self) -> int | None:
+        """How many keys all primaries hold, or None if one of them does not tell."""
+
     def may_have_evicted(self) -> bool:
         """Whether a key of the drill can be missing because a server has evicted it."""
         return False

@@ -44,10 +44,9 @@ class Address:
             return ForeignTls(self.certificate, self.host)
         return ForeignTls(self.certificate, host)
 
-    def redacted(self, text: str) -> str:
-        for password in filter(None, (self.password, self.sentinel_password)):
-            text = text.replace(password, "***")
-        return text
+    @property
+    def passwords(self) -> tuple[str, ...]:
+        return self.password, self.sentinel_password
 
 
 def name_of(server: Server) -> str:

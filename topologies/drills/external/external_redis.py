@@ -8,7 +8,7 @@ from pathlib import Path
 
 from topologies.drills.external.address import Address
 from topologies.drills.external.layout import discover
-from topologies.drills.external.scenario import ExternalScenario, announcement, load_for
+from topologies.drills.external.scenario import ExternalScenario, Waits, announcement, load_for
 from topologies.drills.limits import Limits
 from topologies.drills.load.load_plan import KEY_PREFIX
 from topologies.drills.report.files import create_folder
@@ -44,24 +44,26 @@ class ExternalRedis:
         progress: Callable[[str], None] | None = None,
         prefix: str = KEY_PREFIX,
         timeout_seconds: float = TIMEOUT_SECONDS,
+        watch_seconds: float | None = None,
     ) -> Iterator[ScriptedDrill]:
         """Make a `with` block a drill, as on a stack. The result is unknown unless something is seen to happen to the servers.
 
-        The clients write only keys that begin with `prefix`. `timeout_seconds` limits each wait: for an effect, for writes to
-        come back, and for the servers to settle.
+        The clients write only keys that begin with `prefix`. `timeout_seconds` limits each wait: for a new primary, for writes
+        to come back, and for the servers to settle. With `watch_seconds`, the wait after each fault lasts exactly so long.
         """
         limits = Limits(max_downtime_seconds, max_loss_seconds)
         request = script_request(
             name, target=self.name, limits=limits, report=report, rate=rate, clients=clients, progress=progress
         )
-        check_options(prefix, timeout_seconds)
+        waits = Waits(timeout_seconds, watch_seconds)
+        check_options(prefix, waits)
         if self._scenario is not None:
             raise UsageError(f"a drill runs on {self.name} already; end its block first")
         layout = discover(self._address)
         for sentence in announcement(self._address, layout, load_for(layout, clients=clients, rate=rate), prefix):
             request.report_progress(sentence)
         create_folder(request.directory)
-        self._scenario = ExternalScenario(self._address, layout, request, prefix=prefix, timeout_seconds=timeout_seconds)
+        self._scenario = ExternalScenario(self._address, layout, request, prefix=prefix, waits=waits)
         try:
             with run_script(request, self._scenario) as drill:
                 yield drill
@@ -69,7 +71,7 @@ class ExternalRedis:
             self._scenario = None
 
     def inject(self, command: str, *, heal: str | None = None) -> str:
-        """Run a shell command that makes a fault, and wait for its effect. If it fails, the drill's result is unknown.
+        """Run a shell command that makes a fault, and watch its effect. If it fails, the drill's result is unknown.
 
         The command `heal` runs when the block ends, whatever happens, and even if this process is killed.
         """
@@ -86,12 +88,14 @@ class ExternalRedis:
         return self._scenario
 
 
-def check_options(prefix: str, timeout_seconds: float) -> None:
+def check_options(prefix: str, waits: Waits) -> None:
     """Raises UsageError."""
     if not re.fullmatch(r"[^\s{}]+", prefix):
         raise UsageError(f"the prefix is {prefix!r}; use one without spaces or braces, such as shop:drill")
-    if not 0 < timeout_seconds < math.inf:
-        raise UsageError(f"the timeout is {timeout_seconds!r}; use a number of seconds above 0")
+    if not 0 < waits.timeout_seconds < math.inf:
+        raise UsageError(f"the timeout is {waits.timeout_seconds!r}; use a number of seconds above 0")
+    if waits.watch_seconds is not None and not 0 <= waits.watch_seconds < math.inf:
+        raise UsageError(f"the time to watch is {waits.watch_seconds!r}; use a number of seconds, 0 or more")
 
 
 def check_commands(inject: str, heal: str | None) -> None:

@@ -1,16 +1,17 @@
 """A script on an external Redis. The user makes the fault, so the drill must see for itself that something happened."""
 
 from collections import Counter
-from dataclasses import replace
+from dataclasses import dataclass
 
+from topologies.drills.events import NOTHING_HEALED
 from topologies.drills.external.address import Address, name_of
 from topologies.drills.external.layout import Layout
 from topologies.drills.external.shell_fault import ShellFault
-from topologies.drills.external.survey import changes
+from topologies.drills.external.survey import changes, has_new_primary
 from topologies.drills.external.target import MOST_WRITES, POLL_SECONDS, ExternalTarget
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.drills.judge.evaluate import Criteria, Repetition
-from topologies.drills.judge.verdict import Check, Verdict, worst
+from topologies.drills.judge.verdict import Check, Figure, Verdict
 from topologies.drills.load.load_plan import Load
 from topologies.drills.repetition import Remarks
 from topologies.drills.script.block import KIND, SETTLE_SECONDS, Scenario
@@ -23,6 +24,14 @@ from topologies.util.waiting import Deadline
 
 COMMAND = "command"
 HOLD_SECONDS = 1.0
+
+
+@dataclass(frozen=True)
+class Waits:
+    """`timeout_seconds` limits each wait. A fault is watched for `watch_seconds`, or else until a primary changes."""
+
+    timeout_seconds: float
+    watch_seconds: float | None = None
 
 
 def load_for(layout: Layout, *, clients: int, rate: float) -> Load:
@@ -50,13 +59,16 @@ class ExternalScenario(Scenario):
 
     target: ExternalTarget
 
-    def __init__(self, address: Address, layout: Layout, request: ScriptRequest, *, prefix: str, timeout_seconds: float) -> None:
+    def __init__(self, address: Address, layout: Layout, request: ScriptRequest, *, prefix: str, waits: Waits) -> None:
         load = load_for(layout, clients=request.clients, rate=request.rate)
         remarks = Remarks()
-        target = ExternalTarget(address, layout, load=load, prefix=prefix, timeout_seconds=timeout_seconds, remarks=remarks)
+        target = ExternalTarget(address, layout, load=load, prefix=prefix, timeout_seconds=waits.timeout_seconds, remarks=remarks)
         target.require_writable()
         super().__init__(target, load, remarks)
-        self._timeout_seconds = timeout_seconds
+        self._waits = waits
+        self._watched_seconds = 0.0
+        self._recovery = Deadline("writes to come back", waits.timeout_seconds)
+        """It begins when writes begin to fail."""
         self._faults: list[ShellFault] = []
         """Those that are not healed yet."""
         self._before = target.first_survey
@@ -76,13 +88,13 @@ class ExternalScenario(Scenario):
 
     def inject(self, command: str, heal: str | None) -> str:
         self._remember_state()
-        fault = ShellFault(command, heal, redact=self.target.address.redacted)
+        fault = ShellFault(command, heal, passwords=self.target.address.passwords)
         self._faults.append(fault)
         done = self._steps.inject(COMMAND, (), fault.inject)
         if fault.has_failed:
             self._failed_commands.append(done)
             return done
-        evidence = self._steps.prove(COMMAND, (), lambda: self._await_effect(done))
+        evidence = self._steps.prove(COMMAND, (), lambda: self._watch(done))
         return f"{done}: {evidence}"
 
     def wait_until_healthy(self) -> None:
@@ -91,17 +103,25 @@ class ExternalScenario(Scenario):
 
     def conclude(self) -> None:
         if not self._steps.injected:
-            self._steps.prove("script", (), lambda: self._await_effect("the script has ended"))
+            self._steps.prove("script", (), lambda: self._watch("the script has ended"))
         self._recover_and_heal()
 
     def _recover_and_heal(self) -> None:
         run = self._steps.run
         if self._is_broken:
-            if not run.await_recovery(self._timeout_seconds, after="evidence"):
-                wait = f"{self._timeout_seconds:g} s"
+            if not run.await_recovery(max(self._recovery.left, self._seconds_for_a_write), after="evidence"):
+                wait = f"{self._waits.timeout_seconds:g} s"
                 self.remarks.notes.append(f"Writes did not come back within {wait}, so the downtime includes that wait.")
             run.hold(HOLD_SECONDS)
         self.heal()
+
+    @property
+    def _seconds_for_a_write(self) -> float:
+        """Within this time every client gets an answer to a new write."""
+        return 2 * self.load.request_timeout + self.load.clients / self.load.rate
+
+    def after_load(self) -> None:
+        self.remarks.notes += self.target.remove_leftovers()
 
     def heal(self) -> None:
         """A heal that fails is a problem of the drill, and the other heals still run."""
@@ -117,29 +137,42 @@ class ExternalScenario(Scenario):
                 except FaultFailed as error:
                     done.append(str(error))
                     self.remarks.problems.append(f"the heal failed, so the fault may still be in force: {error!s}")
-            self._steps.record_heal("; ".join(filter(None, done)) or "no command was given", began=began)
+            self._steps.record_heal("; ".join(filter(None, done)) or NOTHING_HEALED, began=began)
 
     def _remember_state(self) -> None:
         self._before = self.target.look()
         self._failures_before = self._steps.run.load.failures()
 
-    def _await_effect(self, after: str) -> str:
-        """A cloud's command may return long before its failover begins."""
-        deadline = Deadline("an effect of the fault", self._timeout_seconds, POLL_SECONDS)
-        while not (effects := self._effects()):
+    def _watch(self, after: str) -> str:
+        """A cloud's command may return long before its failover begins, and a failed write before that proves nothing."""
+        watch_seconds = self._waits.watch_seconds
+        seconds = self._waits.timeout_seconds if watch_seconds is None else watch_seconds
+        until = ", or until a primary changes" if watch_seconds is None else ""
+        self._steps.run.report_progress(f"  watching for {seconds:g} s{until}")
+        deadline = Deadline("a new primary", seconds, POLL_SECONDS)
+        self._recovery.restart()
+        effects: dict[str, None] = {}
+        failures = Counter[str]()
+        while True:
+            found = self.target.look()
+            effects.update(dict.fromkeys(changes(self._before, found)))
+            earlier_failures = failures
+            failures = self._steps.run.load.failures() - self._failures_before
+            if failures == earlier_failures:
+                self._recovery.restart()
+            if watch_seconds is None and has_new_primary(self._before, found):
+                break
             if not deadline.pause():
-                self._unseen.append(after)
-                return f"nothing was seen to happen within {self._timeout_seconds:g} s"
+                break
+        self._watched_seconds = seconds
+        if failures:
+            effects[f"{plural(failures.total(), 'write')} failed ({', '.join(sorted(failures))})"] = None
+        if not effects:
+            self._unseen.append(after)
+            return f"no write failed and no server changed within {seconds:g} s"
         self._is_broken = True
         self._evidence.append("; ".join(effects))
         return self._evidence[-1]
-
-    def _effects(self) -> list[str]:
-        effects = changes(self._before, self.target.look())
-        failures = self._steps.run.load.failures() - self._failures_before
-        if failures:
-            effects.append(f"{plural(failures.total(), 'write')} failed ({', '.join(sorted(failures))})")
-        return effects
 
     def criteria(self, objectives: Objectives) -> Criteria:
         return Criteria(
@@ -153,27 +186,40 @@ class ExternalScenario(Scenario):
         )
 
     def complete(self, repetition: Repetition) -> Repetition:
-        lost = repetition.check("lost")
-        check = judge_effect(
+        verdict, summary = judge_effect(
             evidence=self._evidence,
             failed=self._failed_commands,
             unseen=self._unseen,
-            has_lost_writes=lost is not None and lost.verdict is Verdict.FALSE,
+            damage=_damage(repetition, self.load.request_timeout),
         )
-        return replace(repetition, checks=(check, *repetition.checks), verdict=worst([repetition.verdict, check.verdict]))
+        figures: dict[str, Figure] = {
+            "has_primary_changed": self.target.has_primary_changed,
+            "watched_seconds": self._watched_seconds,
+        }
+        return repetition.with_check(Check("effect", verdict, summary, figures))
 
 
-def judge_effect(*, evidence: list[str], failed: list[str], unseen: list[str], has_lost_writes: bool) -> Check:
-    """Did the fault happen? Behind a proxy, lost writes can be its only sign. Pure."""
+def _damage(repetition: Repetition, request_timeout: float) -> str | None:
+    """An effect that only the history shows. Stalls count once they add up to as much as a failed write."""
+    lost = repetition.check("lost")
+    if lost is not None and lost.verdict is Verdict.FALSE:
+        return "acknowledged writes were lost"
+    if any(window.unavailable >= request_timeout for window in repetition.hit):
+        return "writes stalled"
+    return None
+
+
+def judge_effect(*, evidence: list[str], failed: list[str], unseen: list[str], damage: str | None) -> tuple[Verdict, str]:
+    """Did the fault happen? Behind a proxy, `damage` can be its only sign. Pure."""
     if failed:
-        return Check("effect", Verdict.UNKNOWN, f"the drill proves nothing, because {failed[0]}")
-    if has_lost_writes and not evidence:
-        return Check("effect", Verdict.TRUE, "acknowledged writes were lost")
+        return Verdict.UNKNOWN, f"the drill proves nothing, because {failed[0]}"
+    if damage and not evidence:
+        return Verdict.TRUE, damage
     if unseen:
-        return Check("effect", Verdict.UNKNOWN, f"the drill proves nothing, because nothing was seen to happen after {unseen[0]}")
+        return Verdict.UNKNOWN, f"the drill proves nothing, because nothing was seen to happen after {unseen[0]}"
     if not evidence:
-        return Check("effect", Verdict.UNKNOWN, "the drill ended before an effect was seen")
-    return Check("effect", Verdict.TRUE, "; ".join(evidence))
+        return Verdict.UNKNOWN, "the drill ended before an effect was seen"
+    return Verdict.TRUE, "; ".join(evidence)
 
 
 def _not_measured(layout: Layout) -> str:

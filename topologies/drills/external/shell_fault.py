@@ -5,25 +5,28 @@ import os
 import signal
 import subprocess
 import tempfile
-from collections.abc import Callable
+from collections.abc import Iterable
 from typing import IO
 
 from topologies.drills.faults.fault_failed import FaultFailed
+from topologies.util.shell_secrets import redact, secrets_in
 
 HEAL_SECONDS = 300.0
 STOP_SECONDS = 5.0
 LAST_CHARACTERS = 300
 HEALER = 'read -r _; exec sh -c "$1" </dev/null'
 """Runs the heal after a line of input, or when the input ends. It ends even if the drill is killed with SIGKILL."""
+INJECTOR = 'sh -c "$1" </dev/null; exit'
+"""Keeps its own input open while the command runs, but does not pass it on to processes that the command leaves behind."""
 
 
 class ShellFault:
-    """Both commands run in sessions of their own, so Ctrl-C reaches only the drill. `redact` hides passwords."""
+    """Both commands run in sessions of their own, so Ctrl-C reaches only the drill. No sentence shows a password."""
 
-    def __init__(self, inject: str, heal: str | None, *, redact: Callable[[str], str]) -> None:
+    def __init__(self, inject: str, heal: str | None, *, passwords: Iterable[str]) -> None:
         self._inject_line = inject
         self._heal_line = heal
-        self._redact = redact
+        self._secrets = [*passwords, *secrets_in(inject), *secrets_in(heal or "")]
         self._files = contextlib.ExitStack()
         self._healer: subprocess.Popen[bytes] | None = None
         self._heal_output: IO[bytes] | None = None
@@ -31,16 +34,15 @@ class ShellFault:
         """Whether the command that injects the fault has exited with an error."""
 
     def inject(self) -> str:
-        # The command holds the healer's input open too, so the heal of a killed drill cannot overtake it.
+        # The injector holds the healer's input open too, so the heal of a killed drill cannot overtake it.
         trigger = self._start_healer()
         with tempfile.TemporaryFile() as output:
             process = subprocess.Popen(
-                ["sh", "-c", self._inject_line],
-                stdin=subprocess.DEVNULL,
+                ["sh", "-c", INJECTOR, "sh", self._inject_line],
+                stdin=trigger or subprocess.DEVNULL,
                 stdout=output,
                 stderr=subprocess.STDOUT,
                 start_new_session=True,
-                pass_fds=trigger,
             )
             try:
                 code = process.wait()
@@ -50,9 +52,9 @@ class ShellFault:
             self.has_failed = code != 0
             return self._outcome(self._inject_line, code, output)
 
-    def _start_healer(self) -> tuple[int, ...]:
+    def _start_healer(self) -> IO[bytes] | None:
         if self._heal_line is None:
-            return ()
+            return None
         self._heal_output = self._files.enter_context(tempfile.TemporaryFile())  # noqa: SIM115 - `heal` closes it
         self._healer = subprocess.Popen(
             ["sh", "-c", HEALER, "sh", self._heal_line],
@@ -62,7 +64,7 @@ class ShellFault:
             start_new_session=True,
             bufsize=0,
         )
-        return (self._healer.stdin.fileno(),) if self._healer.stdin else ()
+        return self._healer.stdin
 
     def heal(self) -> str | None:
         """Run the heal, if there is one that has not run. Raises FaultFailed."""
@@ -79,6 +81,9 @@ class ShellFault:
         if healer.returncode != 0:
             raise FaultFailed(outcome)
         return outcome
+
+    def _redact(self, text: str) -> str:
+        return redact(text, self._secrets)
 
     def _outcome(self, line: str, code: int, output: IO[bytes]) -> str:
         output.seek(0)

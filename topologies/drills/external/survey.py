@@ -2,7 +2,9 @@
 
 from collections.abc import Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from itertools import pairwise
 from typing import Any
 
 import redis
@@ -45,6 +47,9 @@ class ServerView:
             is_nearly_full=bool(limit and info.get("used_memory", 0) >= NEARLY_FULL * limit),
         )
 
+    def is_other_process(self, earlier: "ServerView") -> bool:
+        return None not in (self.run_id, earlier.run_id) and self.run_id != earlier.run_id
+
 
 @dataclass(frozen=True)
 class Survey:
@@ -71,9 +76,42 @@ def survey(address: Address, first: Layout, known: Iterable[Server]) -> Survey:
 def _look(address: Address, server: Server) -> ServerView | None:
     try:
         with connect(address, server, LOOK_TIMEOUTS) as client:
-            return ServerView.of(read_info(client))
+            view = ServerView.of(read_info(client))
+            return view if view.is_primary is not None else replace(view, is_primary=_is_primary_by_hello(client))
     except (redis.RedisError, OSError):
         return None
+
+
+def _is_primary_by_hello(client: Any) -> bool | None:
+    """Every login may send HELLO, but proxies and servers before Redis 6 do not know it."""
+    with suppress(redis.ResponseError):
+        for name, value in pairwise(client.execute_command("HELLO", 2)):
+            if name == "role":
+                return bool(value == "master")
+    return None
+
+
+def count_keys(address: Address, first: Layout) -> int | None:
+    """How many keys the present primaries hold, or None if one of them does not tell."""
+    layout = rediscover(address, first)
+    if layout is None:
+        return None
+    total = 0
+    for primary in layout.primaries.values():
+        try:
+            with connect(address, primary, LOOK_TIMEOUTS, database=layout.database) as client:
+                total += int(client.dbsize())
+        except (redis.RedisError, OSError):
+            return None
+    return total
+
+
+def has_new_primary(before: Survey, after: Survey) -> bool:
+    """Whether clients are sent to another server, or to another process of the same one. Pure."""
+    if before.primaries and after.primaries - before.primaries:
+        return True
+    answering = after.primaries & before.views.keys() & after.views.keys()
+    return any(after.views[server].is_other_process(before.views[server]) for server in answering)
 
 
 def changes(before: Survey, after: Survey) -> list[str]:
@@ -84,9 +122,9 @@ def changes(before: Survey, after: Survey) -> list[str]:
         new = after.views.get(server)
         if new is None:
             found.append(f"{name} does not answer")
-        elif new.run_id != old.run_id:
+        elif new.is_other_process(old):
             found.append(f"another server process answers at {name}")
-        elif old.is_primary and not new.is_primary:
+        elif old.is_primary and new.is_primary is False:
             found.append(f"{name} became a replica")
         elif new.replicas_online < old.replicas_online:
             found.append(f"{name} lost a replica")
@@ -103,8 +141,9 @@ def unsettled(first: Survey, now: Survey) -> str | None:
         if now.views[server].is_primary is False:
             return f"{name_of(server)} is a replica, but clients are sent to it"
     for server, view in now.views.items():
-        if view.is_primary and server not in now.primaries:
-            return f"{name_of(server)} was replaced, but still acts as a primary"
+        is_hidden = view.is_primary is None and server in first.primaries
+        if server not in now.primaries and (view.is_primary or is_hidden):
+            return f"{name_of(server)} was replaced, but is not seen to be a replica"
     if now.replicas_online < first.replicas_online:
         return f"{now.replicas_online} of {first.replicas_online} replicas are online"
     return None

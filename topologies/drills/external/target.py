@@ -9,7 +9,7 @@ import redis
 
 from topologies.drills.external.address import Address, Server, name_of
 from topologies.drills.external.layout import FIRST_TIMEOUTS, Layout, connect, explain
-from topologies.drills.external.survey import Survey, eviction_risk, survey, unsettled
+from topologies.drills.external.survey import Survey, count_keys, eviction_risk, has_new_primary, survey, unsettled
 from topologies.drills.load.launcher import start_process, synchronise
 from topologies.drills.load.load_plan import Load, plan_lanes
 from topologies.drills.load.process_settings import ClientSettings, DataNode, ExternalSettings
@@ -40,6 +40,9 @@ class ExternalTarget(Target):
         self._known = set(self.first_survey.views)
         """The servers that this machine has reached."""
         self._eviction_risk = eviction_risk(self.first_survey, self.first_survey)
+        self.has_primary_changed = False
+        self._last_survey = self.first_survey
+        self._run_id = ""
         self._has_left_keys = False
 
     @property
@@ -55,7 +58,12 @@ class ExternalTarget(Target):
         found = survey(self.address, self.layout, self._known)
         self._known.update(found.views)
         self._eviction_risk = self._eviction_risk or eviction_risk(self.first_survey, found)
+        self.has_primary_changed = self.has_primary_changed or has_new_primary(self.first_survey, found)
+        self._last_survey = found
         return found
+
+    def count_keys(self) -> int | None:
+        return count_keys(self.address, self.layout)
 
     def require_writable(self) -> None:
         """Try the drill's commands on one key of each primary. Raises CheckFailed or Unreachable."""
@@ -84,6 +92,7 @@ class ExternalTarget(Target):
 
     @contextmanager
     def start_load(self, start: LoadStart) -> Iterator[LoadProcesses]:
+        self._run_id = start.run_id
         settings = self._client_settings(start.run_id)
         process = start_process(settings.to_data(), start.history.append, None)
         try:
@@ -158,8 +167,19 @@ class ExternalTarget(Target):
         return self._eviction_risk is not None
 
     def remove_leftovers(self) -> list[str]:
-        if not self._has_left_keys:
+        """The clients have removed what they could reach, so this only names what may be left."""
+        place = str(self.address) if self._has_left_keys else self._unreached_primary()
+        if place is None:
             return []
-        return [
-            f"Keys of the drill may be left on {self.address}. Their names begin with {self._prefix}:, and you can delete them."
-        ]
+        return [f"Keys of the drill may be left on {place}. They match {self._prefix}:*{self._run_id}*, and you can delete them."]
+
+    def _unreached_primary(self) -> str | None:
+        """One that may keep keys which were removed from the present primaries."""
+        if self.layout.kind == "address":
+            is_hidden = all(view.run_id is None for view in self.first_survey.views.values())
+            return f"a former primary behind {self.address}" if self.has_primary_changed or is_hidden else None
+        for server in sorted(self.first_survey.primaries - self._last_survey.primaries):
+            view = self._last_survey.views.get(server)
+            if view is None or view.is_primary is not False:
+                return name_of(server)
+        return None

@@ -1,16 +1,21 @@
 """The folder of a report."""
 
+import fcntl
+import logging
+import os
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from topologies.drills.report import html, journal, junit
 from topologies.drills.report.journal import Journal
-from topologies.errors import InvalidInput, ToolkitError
+from topologies.errors import Busy, InvalidInput, ToolkitError
 
 HISTORY = "history.jsonl"
 COMMAND_LOG = "command.log"
 REPORT_FILES = (HISTORY, "journal.json", "junit.xml", "report.html", COMMAND_LOG)
+
+log = logging.getLogger(__name__)
 
 
 @contextmanager
@@ -25,6 +30,29 @@ def create_folder(directory: Path) -> None:
     """Create the folder of a report. Raises InvalidInput if that is not possible."""
     with _refuse_folder(directory):
         directory.mkdir(parents=True, exist_ok=True)
+
+
+@contextmanager
+def reserved_folder(directory: Path) -> Iterator[None]:
+    """Keep other drills out of the folder of a report. Raises Busy or InvalidInput."""
+    is_new = not directory.exists()
+    create_folder(directory)
+    with _refuse_folder(directory):
+        descriptor = os.open(directory, os.O_RDONLY)
+    try:
+        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except BlockingIOError:
+        os.close(descriptor)
+        raise Busy(f"another drill is writing its report to {directory}; wait for it, or choose another with --report") from None
+    except OSError as error:
+        log.warning("%s cannot be locked, so no other drill must use it meanwhile: %s", directory, error.strerror)
+    try:
+        yield
+    finally:
+        if is_new:
+            with suppress(OSError):  # it is empty only if the drill was refused
+                directory.rmdir()
+        os.close(descriptor)
 
 
 def new_history(directory: Path) -> None:

@@ -11,12 +11,13 @@ from jinja2 import Environment, FileSystemLoader, StrictUndefined
 from topologies.drills.judge.evaluate import Repetition, is_within_budget
 from topologies.drills.judge.verdict import ObjectiveResult, Verdict
 from topologies.drills.report.charts import dot_chart, outage_chart
-from topologies.drills.report.journal import FigureSummary, Journal, judged_objectives, worst_workload_results
+from topologies.drills.report.journal import FigureSummary, Journal, worst_workload_results
 from topologies.drills.report.timeline_chart import shard_chart, workload_chart
 
 TEMPLATES = Path(__file__).with_name("templates")
 HEADLINES = {
     "met": "Every objective met",
+    "measured": "Measured without objectives",
     "missed": "Objective missed",
     "unknown": "Could not tell",
     "broken": "The drill itself broke",
@@ -88,7 +89,7 @@ def render(journal: Journal) -> str:
     with_workloads = [repetition for repetition in repetitions if repetition.uses]
     return _environment().get_template("report.html").render(
         journal=journal,
-        headline=_headline(journal),
+        headline=HEADLINES[journal.word],
         icon=ICONS[journal.result],
         tiles=[_tile(figure, journal) for name in FIGURES_IN_TILES for figure in journal.figures if figure.name == name],
         workloads=sorted(worst_workload_results(repetitions), key=lambda result: _ORDER[result[0].verdict]),
@@ -104,12 +105,6 @@ def save(journal: Journal, directory: Path) -> Path:
     path = directory / "report.html"
     path.write_text(render(journal), encoding="utf-8")
     return path
-
-
-def _headline(journal: Journal) -> str:
-    if journal.result == "met" and not judged_objectives(journal.repetitions):
-        return "Measured without objectives"
-    return HEADLINES[journal.result]
 
 
 def _worst_repetition_first(repetition: Repetition) -> tuple[int, float]:

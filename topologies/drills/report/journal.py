@@ -7,18 +7,18 @@ failed.
 import json
 from collections.abc import Iterable, Sequence
 from pathlib import Path
-from typing import Any, Literal
+from typing import Any
 
 from pydantic import BaseModel, ConfigDict, ValidationError
 
-from topologies.drills.judge.evaluate import Repetition, WorkloadResult, is_within_budget
+from topologies.drills.judge.evaluate import Repetition, WorkloadResult
 from topologies.drills.judge.statistics import summarise
 from topologies.drills.judge.verdict import Verdict, worst
+from topologies.drills.report.summary import Result, as_sentence, judged_objectives, summarise_result
 from topologies.drills.workloads.judgement import severity
 from topologies.errors import ExitCode, InvalidInput
 
 SCHEMA_VERSION = 1
-Result = Literal["met", "missed", "unknown", "broken", "interrupted"]
 EXIT_CODES: dict[Result, ExitCode] = {
     "met": ExitCode.OK,
     "missed": ExitCode.MISSED,
@@ -100,6 +100,11 @@ class Journal(Circumstances):
         return EXIT_CODES[self.result]
 
     @property
+    def word(self) -> str:
+        """The result as people read it: without an objective, nothing was met."""
+        return "measured" if self.result == "met" and not judged_objectives(self.repetitions) else self.result
+
+    @property
     def is_void(self) -> bool:
         """Unknown only because the machine stalled: on a quieter machine the same drill can give an answer."""
         unknown = [repetition for repetition in self.repetitions if repetition.verdict is Verdict.UNKNOWN]
@@ -115,7 +120,7 @@ def write_up(
     summary = summarise_result(result_of(verdicts, problems, interrupted), repetitions, problems)
     if commands:
         verdict = worst(command.verdict for command in commands)
-        sentence = _sentence(next(command.sentence for command in commands if command.verdict is verdict))
+        sentence = as_sentence(next(command.sentence for command in commands if command.verdict is verdict))
         summary = f"{summary} {sentence}" if verdict is Verdict.TRUE else f"{sentence} The stack itself: {summary}"
         verdicts = [worst(verdicts), verdict]
     return Journal(
@@ -182,74 +187,15 @@ def summarise_figures(repetitions: Sequence[Repetition]) -> tuple[FigureSummary,
         ("unknown", "writes", None, of_check("lost", "unknown")),
         ("machine stood still", "%", None, stalled),
         ("lost", "writes", 0.0 if limit("lost") == 0 else None, of_check("lost", "lost")),
+        ("data loss", "s", limit("lost") or None, of_check("lost", "lost_span_seconds")),
+        ("keys before", "keys", None, of_check("lost", "keys_before")),
+        ("keys after", "keys", None, of_check("lost", "keys_after")),
     ]
     return tuple(
         FigureSummary(name=name, unit=unit, limit=most, **vars(summary))
         for name, unit, most, values in rows
         if (summary := summarise(values)) is not None
     )
-
-
-def summarise_result(result: Result, repetitions: Sequence[Repetition], problems: Sequence[str] = ()) -> str:
-    """One or two sentences that say what happened, the worst first."""
-    if result in ("broken", "interrupted") and not repetitions:
-        return problems[0] if problems else "The drill ended before it could measure anything."
-    if result == "missed":
-        return " ".join(_sentence(reason) for reason in _failures(repetitions)[:3]) or "An objective was missed."
-    if result != "met":
-        return _sentence((*problems, *_unknowns(repetitions), "no reason was recorded")[0])
-    lost_checks = [check for repetition in repetitions if (check := repetition.check("lost"))]
-    acknowledged, lost = (sum(int(check.figures.get(name) or 0) for check in lost_checks) for name in ("acknowledged", "lost"))
-    refused = max((window.unavailable for repetition in repetitions for window in repetition.hit), default=0.0)
-    judged = judged_objectives(repetitions)
-    verdict = "Every objective was met" if judged else "No objective was set"
-    if not lost:
-        writes = f"all {acknowledged:,} acknowledged writes survived"
-    elif "lost" in judged:
-        writes = f"{lost:,} of {acknowledged:,} acknowledged writes were lost, no more than allowed"
-    else:
-        writes = f"{lost:,} of {acknowledged:,} acknowledged writes were lost, which was not judged"
-    unnoticed = [check for repetition in repetitions if (check := repetition.check("unnoticed"))]
-    requests = sum(int(check.figures["requests"] or 0) for check in unnoticed)
-    noticed = f"none of {requests:,} requests failed" if unnoticed else f"writes were refused for at most {refused:.2f} s"
-    others = [outcome for repetition in repetitions if (outcome := repetition.outcome("others-unavailable"))]
-    return f"{verdict}: {writes}, and {noticed}.{' The other shards went on.' if others else ''}"
-
-
-def judged_objectives(repetitions: Sequence[Repetition]) -> set[str]:
-    """The names of the objectives that have a limit."""
-    return {outcome.name for repetition in repetitions for outcome in repetition.outcomes if outcome.limit_seconds is not None}
-
-
-def _unknowns(repetitions: Sequence[Repetition]) -> list[str]:
-    unknown = Verdict.UNKNOWN
-    return [
-        *(outcome.text for repetition in repetitions for outcome in repetition.outcomes if outcome.verdict is unknown),
-        *(f"{use.name}: {use.sentence}" for repetition in repetitions for use in repetition.uses if use.verdict is unknown),
-        *(check.summary for repetition in repetitions for check in repetition.checks if check.verdict is unknown),
-    ]
-
-
-def _failures(repetitions: Sequence[Repetition]) -> list[str]:
-    """Each objective and check that failed, once, as in the repetition in which it was worst."""
-    worst_by_name: dict[str, tuple[float, int, str]] = {}
-    for repetition in repetitions:
-        outcomes = [*repetition.outcomes, *(outcome for use in repetition.uses for outcome in use.outcomes)]
-        failures = [(one.name, one.measured or 0.0, one.text) for one in outcomes if one.verdict is Verdict.FALSE]
-        failures += [
-            (check.name, 0.0, check.summary)
-            for check in repetition.checks
-            if check.verdict is Verdict.FALSE and not is_within_budget(check)
-        ]
-        for name, measured, text in failures:
-            if name not in worst_by_name or measured > worst_by_name[name][0]:
-                worst_by_name[name] = (measured, repetition.number, text)
-    several = len(repetitions) > 1
-    return [f"{text} (run {number})" if several else text for _, number, text in worst_by_name.values()]
-
-
-def _sentence(text: str) -> str:
-    return f"{text[:1].upper()}{text[1:].removesuffix('.')}."
 
 
 def worst_workload_results(repetitions: Iterable[Repetition]) -> list[tuple[WorkloadResult, int]]:

@@ -1,16 +1,20 @@
 """The block in which a script runs under load. It always ends with a heal and a report."""
 
 import secrets
+import traceback
 from abc import ABC, abstractmethod
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import asdict
+from pathlib import Path
 
 from topologies.drills.judge.evaluate import Criteria, Repetition
+from topologies.drills.judge.verdict import Check, Verdict
+from topologies.drills.limits import Limits
 from topologies.drills.load.load_plan import Load
 from topologies.drills.recording import Recording, Setup
 from topologies.drills.repetition import Remarks, RepetitionRun
-from topologies.drills.report.files import save_report
+from topologies.drills.report.files import reserved_folder, save_report
 from topologies.drills.report.journal import DrillSummary, Journal
 from topologies.drills.script.request import ScriptRequest
 from topologies.drills.script.result import ScriptedDrill, report_of
@@ -62,18 +66,25 @@ class Scenario(ABC):
 
 @contextmanager
 def run_script(request: ScriptRequest, scenario: Scenario) -> Iterator[ScriptedDrill]:
-    """Run the body of the block under load. An exception leaves the block after the heal, and after the report is written."""
+    """Run the body of the block under load. An exception leaves the block after the heal, and after the report is written.
+
+    An AssertionError is a check of the user's that has failed, so the drill still runs to its end.
+    """
     drill = ScriptedDrill()
-    seed = secrets.randbits(31)
-    recording = Recording(request.directory, seed=seed, remarks=scenario.remarks, report_progress=request.report_progress)
-    steps = None
-    with termination_as_interrupt():
+    with reserved_folder(request.directory), termination_as_interrupt():
+        seed = secrets.randbits(31)
+        recording = Recording(request.directory, seed=seed, remarks=scenario.remarks, report_progress=request.report_progress)
+        steps = None
+        failed_assertion = None
         try:
             with recording.repetition(1, scenario.target) as run, run.always_heal(f"the {SCRIPT}", scenario.heal):
-                _start_load(run, scenario.load)
+                _start_load(run, scenario.load, request.limits)
                 steps = Steps(run)
                 scenario.begin(steps)
-                yield drill
+                try:
+                    yield drill
+                except AssertionError as error:
+                    failed_assertion = error
                 scenario.conclude()
                 steps.end(SETTLE_SECONDS)
                 run.read_back()
@@ -86,23 +97,36 @@ def run_script(request: ScriptRequest, scenario: Scenario) -> Iterator[ScriptedD
                 request.report_progress(f"the drill ended early; its report is in {request.directory}")
             raise
         finally:
-            journal = _journal(request, scenario, recording, faults=steps.injected if steps else [])
+            journal = _journal(request, scenario, recording, faults=steps.injected if steps else [], assertion=failed_assertion)
             save_report(journal, request.directory)
             drill._report = report_of(journal, request.directory)
+    if failed_assertion is not None:
+        raise failed_assertion
 
 
-def _start_load(run: RepetitionRun, load: Load) -> None:
+def _start_load(run: RepetitionRun, load: Load, limits: Limits) -> None:
     run.report(load.summary)
-    run.begin(max(STEADY_SECONDS, 2 * load.request_timeout))
+    run.begin(max(STEADY_SECONDS, 2 * load.request_timeout, limits.reach_seconds))
     seconds_between_writes = load.clients / load.rate
     if not run.is_writable(FIRST_WRITES_SECONDS + seconds_between_writes):
         errors = ", ".join(run.load.failures()) or "no answer"
         raise CheckFailed(f"the drill's clients cannot write to {run.target.description.name} ({errors}), so nothing was broken")
 
 
-def _journal(request: ScriptRequest, scenario: Scenario, recording: Recording, faults: list[str]) -> Journal:
+def _assertion_check(error: AssertionError | None) -> Check | None:
+    """It names the line, and not the message, in which pytest shows values such as a URL with its password."""
+    if error is None:
+        return None
+    frame = traceback.extract_tb(error.__traceback__)[-1]
+    return Check("assertion", Verdict.FALSE, f"your assertion in line {frame.lineno} of {Path(frame.filename).name} failed")
+
+
+def _journal(
+    request: ScriptRequest, scenario: Scenario, recording: Recording, *, faults: list[str], assertion: AssertionError | None
+) -> Journal:
     criteria = scenario.criteria(request.limits.objectives(KIND))
-    repetitions = [scenario.complete(repetition) for repetition in recording.judge(criteria)]
+    check = _assertion_check(assertion)
+    repetitions = [scenario.complete(repetition).with_check(check) for repetition in recording.judge(criteria)]
     description = "; ".join(faults) or "The script injected no fault through this toolkit."
     setup = Setup(
         drill=DrillSummary(name=request.name, title=f"Drill {request.name}", description=description, kind=SCRIPT),

@@ -31,6 +31,7 @@ CASES = {
     "the primary is silent": (survey(ONE, None, REPLICA), True, False),
     "the replica is gone": (survey(ONE, replace(PRIMARY, replicas_online=0)), True, False),
     "the former primary goes on": (survey(TWO, PRIMARY, replace(PROMOTED, replicas_online=1)), True, False),
+    "the former primary hides its role": (survey(TWO, HIDDEN, replace(PROMOTED, replicas_online=1)), True, False),
     "the address leads to a replica": (survey(ONE, replace(PRIMARY, is_primary=False), REPLICA), True, False),
     "a complete failover": (survey(TWO, replace(PRIMARY, is_primary=False), replace(PROMOTED, replicas_online=1)), True, True),
     "no sentinel answers": (survey(None, PRIMARY, REPLICA), False, False),
@@ -66,7 +67,9 @@ def test_an_eviction_is_ruled_out_only_by_evidence(view, is_risky):
 
 @pytest.mark.parametrize(("present", "first"), [((), 1000), (((1, 5), (9, 20)), 1), (((7, 8), (12, 20)), 7)])
 def test_only_a_gap_at_the_beginning_of_a_stream_is_excused(present, first):
-    assert without_evictable(FinalRead(0, 0, 1, 999, present)) == FinalRead(0, 0, first, 999, present)
+    later = FinalRead(0, 0, 1000, 1999, ((1500, 1600),))
+    reads = list(without_evictable([FinalRead(0, 0, 1, 999, present), later]))
+    assert reads == [FinalRead(0, 0, first, 999, present), later if present else later._replace(first=1500)]
 
 
 @pytest.mark.parametrize(
@@ -81,7 +84,8 @@ def test_only_a_gap_at_the_beginning_of_a_stream_is_excused(present, first):
     ],
 )
 def test_every_command_must_work_and_have_an_effect(evidence, failed, unseen, has_lost_writes, verdict):
-    assert judge_effect(evidence=evidence, failed=failed, unseen=unseen, has_lost_writes=has_lost_writes).verdict is verdict
+    damage = "writes were lost" if has_lost_writes else None
+    assert judge_effect(evidence=evidence, failed=failed, unseen=unseen, damage=damage)[0] is verdict
 
 
 @pytest.mark.parametrize(
