@@ -4,7 +4,7 @@ import fcntl
 from typing import IO
 
 
-def try_lock(file: IO[str], *, shared: bool = False) -> bool:
+def try_lock(file: IO[str] | int, *, shared: bool = False) -> bool:
     """Returns False if somebody else holds the lock."""
     try:
         fcntl.flock(file, (fcntl.LOCK_SH if shared else fcntl.LOCK_EX) | fcntl.LOCK_NB)

@@ -1,6 +1,5 @@
 """The folder of a report."""
 
-import fcntl
 import logging
 import os
 from collections.abc import Iterator
@@ -10,6 +9,7 @@ from pathlib import Path
 from topologies.drills.report import html, journal, junit
 from topologies.drills.report.journal import Journal
 from topologies.errors import Busy, InvalidInput, ToolkitError
+from topologies.util.file_locks import try_lock
 
 HISTORY = "history.jsonl"
 COMMAND_LOG = "command.log"
@@ -40,19 +40,22 @@ def reserved_folder(directory: Path) -> Iterator[None]:
     with _refuse_folder(directory):
         descriptor = os.open(directory, os.O_RDONLY)
     try:
-        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except BlockingIOError:
-        os.close(descriptor)
-        raise Busy(f"another drill is writing its report to {directory}; wait for it, or choose another with --report") from None
-    except OSError as error:
-        log.warning("%s cannot be locked, so no other drill must use it meanwhile: %s", directory, error.strerror)
-    try:
+        if not _try_reserve(directory, descriptor):
+            raise Busy(f"another drill is writing its report to {directory}; wait for it, or choose another with --report")
         yield
     finally:
         if is_new:
             with suppress(OSError):  # it is empty only if the drill was refused
                 directory.rmdir()
         os.close(descriptor)
+
+
+def _try_reserve(directory: Path, descriptor: int) -> bool:
+    try:
+        return try_lock(descriptor)
+    except OSError as error:  # some network file systems lock no folders
+        log.warning("%s cannot be locked, so let no other drill use it meanwhile: %s", directory, error.strerror)
+        return True
 
 
 def new_history(directory: Path) -> None:
