@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from topologies.compose.former_server import FormerServer
 from topologies.compose.project import ComposeProject, container_of
-from topologies.compose.service import likely_passwords, require_password_variables, server_of_service
+from topologies.compose.service import likely_passwords, require_password_variables, server_of_service, variables_of
 from topologies.errors import Unreachable, UsageError
 from topologies.migration.module_obstacles import module_entries
 from topologies.migration.served import changed_parameters, needed_app_commands
@@ -40,7 +40,7 @@ def service_address(project: ComposeProject, name: str) -> tuple[SourceAddress, 
 def _find_server(project: ComposeProject, name: str) -> tuple[SourceServer, list[str]]:
     container = container_of(project, name)
     if container is None:
-        raise Unreachable(f"the service {name} does not run; start it with `docker compose up --detach {name}`")
+        raise Unreachable(f"the service {name} does not run; start it with `{project.typed_command('up', '--detach', name)}`")
     server = SourceServer(container.name, server_of_service(project, name).port, is_container=True)
     return server, likely_passwords(project, name, container)
 
@@ -59,6 +59,9 @@ def read_service(project: ComposeProject, name: str, say: Report) -> FormerServe
             server.verified_password = ""
         return server
     say(f"read {origin}, and asked its running server, {facts.engine} {facts.version} at {source.primaries[0]}")
+    for variable, value in variables_of(project.services[name]).items():
+        if value == source.login.password:  # a start script has passed it on
+            server.left_out.pop(variable, None)
     return as_running(server, facts, source.login.password)
 
 

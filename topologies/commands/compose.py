@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 from contextlib import closing
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -13,7 +13,7 @@ from topologies.commands._output import make_console
 from topologies.commands.migrate import progress_output, show
 from topologies.compose import forwarder, override
 from topologies.compose.override_file import read_override
-from topologies.compose.project import ComposeProject, choose_service, container_of, read_project
+from topologies.compose.project import ComposeProject, choose_service, container_of, projects_sharing, read_project
 from topologies.compose.service import server_of_service
 from topologies.compose.services import Clients, run_compose
 from topologies.docker.engine.docker_client import docker_client
@@ -27,7 +27,7 @@ from topologies.migration.kept_password import accepts_login_of
 from topologies.migration.record import Record, read_record
 from topologies.migration.source_server import Login
 from topologies.plan.nodes import FORWARDER_LABEL
-from topologies.remedies import Remedy
+from topologies.remedies import Advice, Remedy, by_hand
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.inventory import Access, Inventory
 from topologies.util.waiting import wait_until
@@ -90,8 +90,12 @@ def main(
     cuts_over = switch and _is_source(container, record)
     if not cuts_over:
         _require_open(access, name, is_source=_is_source(container, record))
-        if not (accept_loss or is_forwarder):
-            _require_moved_data(container, record, name, stack.name, switch)
+    if not accept_loss:
+        options = ("--service", name, *(["--switch"] if switch else []), "--accept-loss")
+        anyway = Remedy.COMPOSE(stack.name, *options, when="if you do not need it", gives_up="that data")
+        _require_own_files(project, name, stack.name, anyway)
+        if not (cuts_over or is_forwarder):
+            _require_moved_data(project, name, stack.name, container=container, record=record, anyway=anyway)
 
     change = _prepare(project, name, access)
     if switch:
@@ -145,21 +149,39 @@ def _require_open(access: Access, service: str, is_source: bool) -> None:
         raise
 
 
-def _require_moved_data(container: Any, record: Record | None, service: str, stack: str, switch: bool) -> None:
+def _require_moved_data(
+    project: ComposeProject, service: str, stack: str, *, container: Any, record: Record | None, anyway: Advice
+) -> None:
     """Raise CheckFailed if the override would replace a server from which the stack has not taken over."""
-    if container is None:
-        return
     if record and record.state == "moved":
         source = record.source.primaries[0]
-        if not source.is_container or source.host == container.name:
+        if container is None or not source.is_container or source.host == container.name:
             return
-    other = container.labels.get(FORWARDER_LABEL)
-    options = ("--service", service, *(["--switch"] if switch else []), "--accept-loss")
-    raise CheckFailed(
-        f"stack {stack} has not taken over the data of the service {service}. Nothing was written",
-        Remedy.MIGRATE(stack, "--from", f"stack:{other}" if other else f"compose:{service}"),
-        Remedy.COMPOSE(stack, *options, when="if you do not need it", gives_up="that data"),
-    )
+    problem = f"stack {stack} has not taken over the data of the service {service}"
+    if container is not None:
+        former_stack = container.labels.get(FORWARDER_LABEL)
+    else:
+        former_stack = override.stack_behind(override.override_path(project), service)
+    if former_stack == stack:
+        return
+    migrate = Remedy.MIGRATE(stack, "--from", f"stack:{former_stack}" if former_stack else f"compose:{service}")
+    if container is None and not former_stack:
+        problem += f", which may be in a volume or in another project: the project {project.config['name']} has no such container"
+        migrate = replace(migrate, first="start the service, or export COMPOSE_PROJECT_NAME with the name that it runs under")
+    raise CheckFailed(f"{problem}. Nothing was written", migrate, anyway)
+
+
+def _require_own_files(project: ComposeProject, service: str, stack: str, anyway: Advice) -> None:
+    """Raise CheckFailed if a new override would also lead other projects away from their data."""
+    if override.stack_behind(override.override_path(project), service) == stack:
+        return
+    if others := projects_sharing(project, service):
+        raise CheckFailed(
+            f"the override would also replace the service {service} of {', '.join(others)}, which Compose has started from the "
+            f"same files as {project.config['name']}, and the stack lacks that data. Nothing was written",
+            by_hand("give each project a folder of its own"),
+            anyway,
+        )
 
 
 def _prepare(project: ComposeProject, name: str, access: Access) -> Change:
@@ -239,10 +261,10 @@ def _replace_container(change: Change, clients: Clients) -> None:
 
 
 def _how_to_apply(change: Change) -> str:
+    up = change.project.typed_command("up", "--detach")
     if override.is_read_by_compose(change.project, change.file):
-        return "to apply it:\n  docker compose up --detach"
+        return f"to apply it:\n  {up}"
     return (
         "Compose does not read that file by itself. Put this variable into your .env, or your own service returns with old data "
-        f"at a later `docker compose up`. To apply it now:\n  {override.variable_with(change.project, change.file)} "
-        "docker compose up --detach"
+        f"at a later `docker compose up`. To apply it now:\n  {override.variable_with(change.project, change.file)} {up}"
     )

@@ -58,6 +58,12 @@ def with_forwarder(file: Path, name: str, service: Mapping[str, Any], inventory:
     return content
 
 
+def stack_behind(file: Path, name: str) -> str | None:
+    """The stack to which the override leads the service `name`."""
+    service = read_override(file)["services"].get(name)
+    return str(service["labels"][FORWARDER_LABEL]) if service else None
+
+
 def without_stack(file: Path, stack: str, only: str | None) -> dict[str, Any]:
     """The override without the services that lead to a stack. Raises UsageError if it has none."""
     content = read_override(file)

@@ -4,6 +4,7 @@ import json
 import logging
 import os
 import re
+import shlex
 import shutil
 import subprocess
 from collections.abc import Mapping, Sequence
@@ -14,13 +15,13 @@ from pathlib import Path
 from typing import Any
 
 from topologies.compose.override_file import is_generated
+from topologies.compose.starts import LABEL, Start, list_starts
 from topologies.docker.engine.docker_client import docker_client
 from topologies.errors import InvalidInput, Unreachable, UsageError
 from topologies.spec.host_names import LOCAL_HOST
 
 log = logging.getLogger(__name__)
 
-LABEL = "com.docker.compose"
 DEFAULT_FILES = ("compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml")
 DEFAULT_OVERRIDES = (
     "compose.override.yml",
@@ -40,8 +41,8 @@ OTHER_PROGRAM = re.compile(r"-sentinel\b|(?:redis|valkey)-(?:cli|benchmark)\b")
 class ComposeProject:
     """`files` are the user's own. `config` is resolved, and has `$$` for each dollar sign. `unset` are undefined variables.
 
-    `named_files` are those of COMPOSE_FILE, with our override if it is there. `needs_options`: the containers were started with
-    `--file` or `--env-file`, so a plain `docker compose` would see another project.
+    `named_files` are those of COMPOSE_FILE, with our override if it is there. `given_name` is the `-p` of its containers.
+    `needs_options`: they were started with `--file` or `--env-file`.
     """
 
     files: tuple[Path, ...]
@@ -50,6 +51,7 @@ class ComposeProject:
     env_files: tuple[Path, ...] = ()
     named_files: tuple[Path, ...] = ()
     needs_options: bool = False
+    given_name: str = ""
 
     @property
     def folder(self) -> Path:
@@ -65,11 +67,16 @@ class ComposeProject:
 
     def command(self, *overrides: Path) -> list[str]:
         """The beginning of a Compose command for this project, with further files."""
-        return _command((*self.files, *overrides), self.env_files)
+        return _command((*self.files, *overrides), self.env_files, self.given_name)
 
-    def with_file(self, override: Path) -> "ComposeProject":
-        """The project with one more file. Raises InvalidInput."""
-        return resolve((*self.files, override), env_files=self.env_files)
+    def typed_command(self, *arguments: str) -> str:
+        """A Compose command for the user's shell, with the name and the variables that the containers were started with."""
+        words = ["docker", "compose"]
+        if self.given_name:
+            words += ["-p", self.given_name]
+        if self.needs_options:
+            words += [f"--env-file={os.path.relpath(file)}" for file in self.env_files]
+        return shlex.join([*words, *arguments])
 
 
 def _is_server(name: str, service: Mapping[str, Any]) -> bool:
@@ -90,43 +97,84 @@ def read_project(*given: Path) -> ComposeProject:
     Several files are the project. One file stands for the project that it belongs to, and none for that of the current folder.
     """
     if len(given) > 1:
-        return _resolve_own(given)
+        return _project_in(given[0].parent, given) or _resolve_own(given)
     folders = [Path(), *(file.parent for file in given)]
     for folder in dict.fromkeys(folders):
-        if project := _project_in(folder, *given):
-            return project
+        named = _named_files(folder)
+        if project := _project_in(folder, named, *given):
+            return replace(project, named_files=named)
     if not given:
         raise UsageError(f"{Path.cwd()} has no compose.yaml; run this in the folder of your project, or set COMPOSE_FILE")
     return _resolve_own(_with_default_override(given[0]))
 
 
-def _project_in(folder: Path, member: Path | None = None) -> ComposeProject | None:
-    """The project that Compose runs in a folder; None if there is none, or the file `member` is not part of it."""
+def _project_in(folder: Path, named: Sequence[Path], member: Path | None = None) -> ComposeProject | None:
+    """The project that Compose runs in a folder, from the files `named` if there are any.
+
+    None if there is no project, or the file `member` is not part of it.
+    """
 
     def has_member(files: Sequence[Path]) -> bool:
         return bool(files) and (member is None or member.resolve() in [file.resolve() for file in files])
 
-    named = _named_files(folder)
     main = _first(folder, DEFAULT_FILES)
     files = named or (_with_default_override(main) if main else ())
     known = {file.resolve() for file in (*files, folder / ".env")}
-    for start in _starts(folder):
-        started_files = named or start.files
-        if known.issuperset(file.resolve() for file in (*started_files, *start.env_files)) or not has_member(started_files):
+
+    @cache
+    def without_options() -> ComposeProject:
+        return _resolve_own(files, _default_env_files(folder, files[0].parent))
+
+    def is_plain(start: Start) -> bool:
+        return known.issuperset(file.resolve() for file in (*(named or start.files), *start.env_files))
+
+    by_given_name: dict[str, ComposeProject] = {}
+    for start in sorted(_starts_in(folder, *(file.parent for file in files[:1])), key=is_plain):
+        if not has_member(files if is_plain(start) else named or start.files):
             continue
-        project = _resolve_own(started_files, start.env_files)
-        if project.config["name"] == start.project:  # else it is another project from the same files
-            return replace(project, named_files=named, needs_options=True)
-    if not has_member(files):
+        if is_plain(start):
+            project = without_options()
+        else:
+            project = replace(_resolve_own(named or start.files, start.env_files), needs_options=True)
+        if project.config["name"] == start.project:
+            return project
+        if not files or member or files[0].resolve() in start.files:  # else it is another project in the same folder
+            by_given_name.setdefault(start.project, project)
+    return _with_given_name(by_given_name) or (without_options() if has_member(files) else None)
+
+
+def _starts_in(*folders: Path) -> list[Start]:
+    """One start for each way in which the running containers of these folders were created. Stopped ones count if none runs."""
+    try:
+        starts = list_starts()
+    except Unreachable as error:
+        log.info("the project is read without its containers: %s", error)
+        return []
+    found = [start for start in starts if start.folder in {folder.resolve() for folder in folders}]
+    if chosen := os.environ.get("COMPOSE_PROJECT_NAME"):
+        found = [start for start in found if start.project == chosen]
+    running = [start for start in found if start.is_running]
+    return list(dict.fromkeys(replace(start, service="") for start in running or found))
+
+
+def _with_given_name(projects: Mapping[str, ComposeProject]) -> ComposeProject | None:
+    """The only project that was started with `-p`, resolved under that name. Raises UsageError if there are several."""
+    if not projects:
         return None
-    return replace(_resolve_own(files, _default_env_files(folder, files[0].parent)), named_files=named)
+    if len(projects) > 1:
+        raise UsageError(
+            f"the projects {', '.join(sorted(projects))} were started from this folder; choose one with "
+            "`export COMPOSE_PROJECT_NAME=NAME`"
+        )
+    ((name, project),) = projects.items()
+    return replace(resolve(project.files, project.env_files, name), needs_options=project.needs_options)
 
 
 def _resolve_own(files: Sequence[Path], env_files: Sequence[Path] = ()) -> ComposeProject:
     own = [file for file in files if not is_generated(file)]
     if not own:
         raise UsageError(f"{files[0]} is the override of this toolkit; name your own Compose file")
-    return resolve(own, env_files=env_files)
+    return resolve(own, env_files)
 
 
 def _named_files(folder: Path) -> tuple[Path, ...]:
@@ -134,8 +182,8 @@ def _named_files(folder: Path) -> tuple[Path, ...]:
     variables = {"files": "${COMPOSE_FILE:-}", "separator": f"${{COMPOSE_PATH_SEPARATOR:-{os.pathsep}}}"}
     question = {"name": "question", "services": {"question": {"image": "none", "environment": variables}}}
     command = [*compose_program(), "--file=-", f"--project-directory={folder}"]
-    config, _ = _config(command, text=json.dumps(question))
-    answer = config["services"]["question"]["environment"]
+    printed = _config(command, "--format=json", text=json.dumps(question))
+    answer = json.loads(printed.stdout)["services"]["question"]["environment"]
     return tuple(folder / name.replace("$$", "$") for name in answer["files"].split(answer["separator"]) if name)
 
 
@@ -155,61 +203,49 @@ def _first(folder: Path, names: Sequence[str]) -> Path | None:
     return next((folder / name for name in names if (folder / name).exists()), None)
 
 
-@dataclass(frozen=True)
-class _Start:
-    """The user's files with which Compose has created a container."""
-
-    project: str
-    files: tuple[Path, ...]
-    env_files: tuple[Path, ...]
-
-
-def _starts(folder: Path) -> list[_Start]:
-    """How the running containers of a folder were created, newest first. Stopped ones count if none runs."""
-    try:
-        with closing(docker_client(LOCAL_HOST)) as client:
-            listed = client.api.containers(all=True, filters={"label": [f"{LABEL}.oneoff=False"]})
-    except Unreachable as error:
-        log.info("the project is read without its containers: %s", error)
-        return []
-    found = [entry for entry in listed if _labelled_paths(entry, "working_dir") == (folder.resolve(),)]
-    running = [entry for entry in found if entry["State"] == "running"]
-    starts = []
-    for entry in running or found:
-        files = tuple(file for file in _labelled_paths(entry, "config_files") if not is_generated(file))
-        starts.append(_Start(entry["Labels"][f"{LABEL}.project"], files, _labelled_paths(entry, "environment_file")))
-    return list(dict.fromkeys(starts))
-
-
-def _labelled_paths(container: Mapping[str, Any], label: str) -> tuple[Path, ...]:
-    """The paths in one of Compose's labels that still exist."""
-    names = container["Labels"].get(f"{LABEL}.project.{label}", "").split(",")
-    return tuple(Path(name).resolve() for name in names if name and Path(name).exists())
-
-
 def resolve(
-    files: Sequence[Path],
-    folder: Path | None = None,
-    env_files: Sequence[Path] = (),
-    variables: Mapping[str, str] | None = None,
+    files: Sequence[Path], env_files: Sequence[Path] = (), given_name: str = "", variables: Mapping[str, str] | None = None
 ) -> ComposeProject:
-    """Without `files`, resolve what a plain `docker compose` in `folder` uses. Raises InvalidInput with Compose's reason."""
-    config, warnings = _config(_command(files, env_files), folder, variables=variables)
-    unset = re.findall(r'The \\?"(\w+)\\?" variable is not set', warnings)
-    return ComposeProject(tuple(files), config, tuple(sorted(set(unset))), tuple(env_files))
+    """Resolve the services of all profiles that can run. Raises InvalidInput with Compose's reason."""
+    command = _command(files, env_files, given_name)
+    try:
+        parts = [_config([*command, "--profile=*"], "--format=json", variables=variables)]
+    except InvalidInput:
+        parts = _config_by_profile(command, variables)
+    config = json.loads(parts[0].stdout)
+    for part in parts[1:]:
+        of_profile = json.loads(part.stdout)
+        for section in ("services", "configs", "secrets"):
+            config[section] = (of_profile.get(section) or {}) | (config.get(section) or {})
+    unset = re.findall(r'The \\?"(\w+)\\?" variable is not set', "".join(part.stderr for part in parts))
+    return ComposeProject(tuple(files), config, tuple(sorted(set(unset))), tuple(env_files), given_name=given_name)
 
 
-def _command(files: Sequence[Path], env_files: Sequence[Path]) -> list[str]:
-    return [*compose_program(), *(f"--env-file={file}" for file in env_files), *(f"--file={file}" for file in files)]
+def _config_by_profile(command: Sequence[str], variables: Mapping[str, str] | None) -> list[subprocess.CompletedProcess[str]]:
+    """The active services, then those of each profile. Two profiles may exclude each other, and one may lack its env_file."""
+    options = ("--format=json", "--no-consistency")  # a service may depend on one of another profile
+    parts = [_config(command, *options, variables=variables)]
+    for profile in _config(command, "--profiles", variables=variables).stdout.split():
+        try:
+            parts.append(_config([*command, f"--profile={profile}"], *options, variables=variables))
+        except InvalidInput as error:
+            log.info("the profile %s is left out: %s", profile, error)
+    return parts
+
+
+def _command(files: Sequence[Path], env_files: Sequence[Path], given_name: str) -> list[str]:
+    command = [*compose_program(), *(f"--env-file={file}" for file in env_files), *(f"--file={file}" for file in files)]
+    if given_name:
+        command.append(f"--project-name={given_name}")
+    return command
 
 
 def _config(
-    command: Sequence[str], folder: Path | None = None, text: str = "", variables: Mapping[str, str] | None = None
-) -> tuple[dict[str, Any], str]:
-    """The result of `docker compose config`, and its warnings. `text` is its standard input."""
+    command: Sequence[str], *options: str, text: str = "", variables: Mapping[str, str] | None = None
+) -> subprocess.CompletedProcess[str]:
+    """Run `docker compose config`, with `text` as its standard input."""
     done = subprocess.run(
-        [*command, "--profile=*", "config", "--format=json"],
-        cwd=folder,
+        [*command, "config", *options],
         env={**os.environ, **(variables or {})},
         input=text,
         capture_output=True,
@@ -220,7 +256,7 @@ def _config(
     if done.returncode:
         reason = " ".join(line for line in done.stderr.splitlines() if "level=warning" not in line)
         raise InvalidInput(f"Docker Compose cannot read the project: {reason}; `docker compose config` must work first")
-    return json.loads(done.stdout), done.stderr
+    return done
 
 
 @cache
@@ -258,3 +294,10 @@ def container_of(project: ComposeProject, service: str) -> Any:
     if len(found) > 1:
         raise UsageError(f"the service {service} has {len(found)} containers, and a stack can take over from only one")
     return found[0] if found else None
+
+
+def projects_sharing(project: ComposeProject, service: str) -> list[str]:
+    """The other projects that have a container of this service from the same files, and would read the same override."""
+    files = tuple(file.resolve() for file in project.files)
+    names = {start.project for start in list_starts() if start.service == service and start.files == files}
+    return sorted(names - {project.config["name"]})

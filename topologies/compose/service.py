@@ -80,7 +80,7 @@ def require_password_variables(project: ComposeProject, name: str) -> None:
     passed_through = [key for key, value in (project.services[name].get("environment") or {}).items() if value is None]
     for variable in sorted({*project.unset, *passed_through}):
         try:
-            with_value = resolve(project.files, env_files=project.env_files, variables={variable: "1"})
+            with_value = resolve(project.files, project.env_files, project.given_name, variables={variable: "1"})
         except InvalidInput:  # it is part of a path or of a number
             continue
         if server_of_service(with_value, name).password != password:
@@ -90,12 +90,16 @@ def require_password_variables(project: ComposeProject, name: str) -> None:
             )
 
 
+def variables_of(service: Mapping[str, Any]) -> dict[str, str]:
+    return {key: _text(value) for key, value in (service.get("environment") or {}).items() if value is not None}
+
+
 def _read_service(service: Mapping[str, Any], read: ReadFile) -> FormerServer:
     image = service.get("image", "")
     engine, version = guess_engine(image)
     server = FormerServer(engine or "redis", version if SERVER_IMAGE.fullmatch(image) else "")
     server.floating_image = image if SERVER_IMAGE.fullmatch(image) and has_floating_tag(image) else ""
-    variables = {key: _text(value) for key, value in (service.get("environment") or {}).items() if value is not None}
+    variables = variables_of(service)
     words = [_text(word) for word in (*(service.get("entrypoint") or ()), *(service.get("command") or ()))]
     unused = dict(variables)
     if "build" in service:
@@ -111,8 +115,10 @@ def _read_service(service: Mapping[str, Any], read: ReadFile) -> FormerServer:
     if "valkey/valkey" in image and not service.get("entrypoint"):
         arguments += unused.pop("VALKEY_EXTRA_FLAGS", "").split()
     server.read_arguments(arguments, read)
-    for key in unused:
-        if key.startswith(("REDIS_", "VALKEY_")) and key not in " ".join(words):
+    # Compose has put `${REDIS_PASSWORD}` into the command already, so only its value shows that the variable is used.
+    values = {" ".join(value) for _, value in server.directives}
+    for key, value in unused.items():
+        if key.startswith(("REDIS_", "VALKEY_")) and key not in " ".join(words) and value not in values:
             server.left_out[key] = "the official image ignores it" if OFFICIAL_IMAGE.fullmatch(image) else "it is not known"
     _read_container(server, service)
     return server

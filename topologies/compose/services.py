@@ -13,7 +13,8 @@ from typing import Any
 
 from docker.errors import APIError, NotFound
 
-from topologies.compose.project import LABEL, ComposeProject, container_of
+from topologies.compose.project import ComposeProject, container_of
+from topologies.compose.starts import LABEL
 from topologies.docker.containers import owned_objects
 from topologies.docker.containers.container import ContainerDescription, run_container
 from topologies.docker.engine.docker_client import docker_client

@@ -35,7 +35,7 @@ def project(stack):
     path = f"{conda_program('docker-compose', 'docker-compose').parent}{os.pathsep}{os.environ['PATH']}"
     user = Program(stack.folder, "", {**stack.env, "PATH": path})
     try:
-        user.run(sys.executable, "-m", "topologies.commands", "compose", "--stack", stack.name, "--switch")
+        user.run(sys.executable, "-m", "topologies.commands", "compose", "--stack", stack.name, "--switch", "--accept-loss")
         stack.container("endpoint").stop()
         yield user
     finally:

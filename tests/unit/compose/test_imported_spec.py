@@ -60,6 +60,12 @@ def test_variables_count_only_for_an_image_that_reads_them():
     assert official.password == "" and "ignores" in official.left_out["REDIS_PASSWORD"]
 
 
+def test_a_variable_that_compose_has_put_into_the_command_is_not_left_out():
+    variables = {"REDIS_PASSWORD": "secret", "REDIS_SAVE": "60 1", "REDIS_MAXMEMORY": "1gb"}
+    found = server(command=["redis-server", "--requirepass", "secret", "--save", "60", "1"], environment=variables)
+    assert (found.password, list(found.left_out)) == ("secret", ["REDIS_MAXMEMORY"])
+
+
 def test_arguments_win_over_a_mounted_file(tmp_path):
     (tmp_path / "redis.conf").write_text("maxmemory 1gb\nsave 60 1\ndatabases 32\nhz 10\n")
     command = ["/etc/redis/redis.conf", "--maxmemory 64mb", "--save", "", "--maxmemory-policy", "allkeys-lru"]
