@@ -26,6 +26,7 @@ from topologies.migration.cut_over import cut_over
 from topologies.migration.kept_password import accepts_login_of
 from topologies.migration.record import Record, read_record
 from topologies.migration.source_server import Login
+from topologies.operations.saving import save_copied_keys
 from topologies.plan.nodes import FORWARDER_LABEL
 from topologies.remedies import Advice, Remedy, by_hand
 from topologies.spec.host_names import LOCAL_HOST
@@ -117,6 +118,7 @@ def main(
     finally:
         if clients.stopped:
             make_console(stderr=True).print(f"stopped until you run the same command again: {', '.join(clients.stopped)}")
+    save_copied_keys(access, console.print)  # only now, because the clients need not wait for it
     console.print(f"{name}:{change.port} leads to stack {stack}, through {change.file}", soft_wrap=True)
 
 

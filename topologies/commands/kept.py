@@ -16,6 +16,7 @@ from topologies.docker.volumes.kept_files import KeptFiles, KeptListing, list_ke
 from topologies.errors import CheckFailed, ExitCode, HoldsData, InvalidInput, UsageError
 from topologies.health.diagnosing.preconditions import merge_refusal, require_primaries
 from topologies.health.observing.observation import observe_stack
+from topologies.operations.saving import save_copied_keys
 from topologies.operations.standby.site import Site, answering, other_site
 from topologies.remedies import Advice, Remedy, advised
 from topologies.stack.inventory import Access, Inventory
@@ -96,6 +97,7 @@ def merge(
             if not dry_run and findings.missing:
                 is_incomplete = True
             elif not dry_run:
+                save_copied_keys(target, make_console(stderr=True).print)
                 mark_merged(inventory, kept)
             reports.append(_as_data(kept) | _findings_as_data(findings))
             lines += _describe(kept, findings, target.inventory.stack, dry_run)

@@ -50,6 +50,7 @@ from topologies.migration.source_flows import Status, Watch, now_ms
 from topologies.migration.source_login import LOGIN_ADVICE, PASSWORD, SENTINEL_PASSWORD, SENTINEL_USER, LoginFiles, read_login
 from topologies.migration.source_server import Login, SourceLoginRefused
 from topologies.migration.target import stack_as_source
+from topologies.operations.saving import save_copied_keys
 from topologies.provision.lifecycle.confirmation import confirm_replacing
 from topologies.remedies import Remedy, guide
 from topologies.spec.engine_versions import release
@@ -224,6 +225,7 @@ def run(
     began = time.monotonic()
     with progress_output() as (say, report):
         status, compared = copy_source(found, access.accepting_eviction(replace_data), replace_data, again, say, report)
+        save_copied_keys(access, say)
     seconds = time.monotonic() - began
     keys, fields = compared.left_out(now_ms())
     changes = [str(change) for change in application_changes(found, access)]
@@ -266,6 +268,7 @@ def cut_over_command(
     access = stack.access().accepting_eviction(accept_loss)
     with progress_output() as (say, report):
         done = cut_over(access, are_stopped, say, report)
+        save_copied_keys(access, say)
     if done and access.inventory.may_evict:
         done = replace(done, notes=(*done.notes, "the stack now evicts the keys that do not fit its memory"))
     show(done, f"stack {stack} is open" + ("" if are_stopped else ", and the source refuses writes"), as_json)

@@ -1,12 +1,18 @@
 """Waits until a server has written its files, and lets it write a snapshot."""
 
-from collections.abc import Callable
+import threading
+from collections.abc import Callable, Collection
 from dataclasses import dataclass
 
-from topologies.errors import Undetermined
+from topologies.errors import CheckFailed, ToolkitError, Undetermined
 from topologies.health.observing.data_work import STALL_SECONDS
-from topologies.servers.node_connections import Link
+from topologies.health.observing.observation import observe_fleet
+from topologies.health.observing.shards import live_shards
+from topologies.remedies import Remedy
+from topologies.servers.node_connections import Fleet, Link
 from topologies.servers.replies import info_fields, text
+from topologies.stack.inventory import Access
+from topologies.util.progress import Report
 from topologies.util.waiting import Deadline
 
 POLL_SECONDS = 0.1
@@ -71,3 +77,29 @@ def save_snapshot(link: Link) -> bool:
     await_idle(link)
     link.ask("BGSAVE")
     return await_idle(link).save_ok
+
+
+def require_snapshots(fleet: Fleet, names: Collection[str], stack: str, done: str) -> None:
+    """Let these nodes write a snapshot. Raises CheckFailed if one fails; its message begins with what is `done`."""
+    answers = fleet.each(save_snapshot, names, seconds=threading.TIMEOUT_MAX / 2)  # each fails when it makes no progress
+    for name, answer in answers.items():
+        if answer is not True:
+            reason = str(answer) if isinstance(answer, ToolkitError) else "BGSAVE has failed"
+            raise CheckFailed(
+                f"{done}, but {name} has not saved a snapshot: {reason}", Remedy.STATUS(stack, when="to see what helps")
+            )
+
+
+def save_copied_keys(access: Access, report: Report) -> None:
+    """With `policy: rdb`, put copied keys on disk. A power cut before the next save point would take the copy back."""
+    inventory = access.inventory
+    if inventory.declared.persistence.policy != "rdb":
+        return
+    report("saving snapshots, so that the copied keys survive a power cut")
+    with Fleet(access, inventory.data_nodes) as fleet:
+        observation = observe_fleet(fleet, inventory)
+        names = {node.name for node in observation.answering}
+        for shard in live_shards(observation, inventory).values():
+            if not shard.primary:  # only a replica may be silent: it copies its primary when it returns
+                names.update(shard.nodes)
+        require_snapshots(fleet, sorted(names), inventory.stack, "the keys are copied")

@@ -34,6 +34,20 @@ def backup_to_come(source_stack: str) -> str:
     return f"backup-of-{source_stack}"
 
 
+def with_source(name: str, *, source: str, target: str, owner: str | None = None) -> str:
+    """Add whose data it is, unless it is the target's own. `owner` chooses among the archives of stacks called `source`."""
+    if owner is not None:
+        return f"{name}@{source}:{owner}"
+    return name if source == target else f"{name}@{source}"
+
+
+def split_source(name: str) -> tuple[str, str | None, str | None]:
+    """The name, the source and the owner that `with_source` has joined."""
+    name, _, whose = name.partition("@")
+    source, colon, owner = whose.partition(":")
+    return name, source or None, owner if colon else None
+
+
 def is_given_up(name: str | None) -> bool:
     """Whether the data of a node that is closed for this restore may be replaced unasked: its user has agreed, or had none."""
     return name is not None and not name.startswith(CHECK)

@@ -18,7 +18,8 @@ from topologies.docker.containers.node_containers import Containers
 from topologies.monitoring.operations import mark_operation
 from topologies.operations.converge.closed_nodes import closed_purposes, open_nodes, telling_what_stays_closed
 from topologies.operations.reshard.journal import discard_restored
-from topologies.servers.closed_for_restore import KEYS, is_given_up
+from topologies.operations.saving import save_copied_keys
+from topologies.servers.closed_for_restore import KEYS, is_given_up, with_source
 from topologies.stack.inventory import Access
 from topologies.stack.lock import RESTORE, UPDATE
 from topologies.stack.stack import locks_of
@@ -32,7 +33,7 @@ def restore_by_copy(
     require_restorable(manifest, access.inventory)
     report("reading the backup out of the repository")
     with extracted(backups, manifest, manifest.shards, report, restoring=True) as contents:
-        name = f"{KEYS}{manifest.id}"
+        name = with_source(f"{KEYS}{manifest.id}", source=backups.stack, target=access.inventory.stack)
         return copy_into_closed_stack(access, contents, options.replace, name, say=report, within_up=options.within_up)
 
 
@@ -67,5 +68,6 @@ def copy_into_closed_stack(
 
         result = copy_into_stack(access, contents, given_up, resume=unfinished == {name}, watch=watch, say=say, begin=close)
         discard_restored(access)
+        save_copied_keys(access, say)
         open_nodes(access, Containers(access.inventory), nodes)
     return result

@@ -4,14 +4,11 @@ A server saves its slots at once, but its keys only at the next save point. Afte
 keys of any age. Their source still loads them, and then deletes them or reopens their slots, depending on its version.
 """
 
-import threading
 from contextlib import ExitStack, closing
 
-from topologies.errors import CheckFailed, ToolkitError
 from topologies.health.observing.slots import ClusterSlots
 from topologies.operations.reshard.keys_in_flight import await_replicated
-from topologies.operations.saving import save_snapshot
-from topologies.remedies import Remedy
+from topologies.operations.saving import require_snapshots
 from topologies.servers.key_connection import KeyLink
 from topologies.servers.node_connections import Fleet
 from topologies.stack.inventory import Access
@@ -24,14 +21,7 @@ def save_snapshots(access: Access, fleet: Fleet, cluster: ClusterSlots, report: 
     for primary in cluster.primaries:
         names += [primary, *_replicas_in_sync(access, cluster, primary)]
     report("saving snapshots, so that the moved keys survive a power cut")
-    answers = fleet.each(save_snapshot, names, seconds=threading.TIMEOUT_MAX / 2)  # each fails when it makes no progress
-    for name, answer in answers.items():
-        if answer is not True:
-            reason = str(answer) if isinstance(answer, ToolkitError) else "BGSAVE has failed"
-            raise CheckFailed(
-                f"all slots are in place, but {name} has not saved a snapshot: {reason}",
-                Remedy.STATUS(access.inventory.stack, when="to see what helps"),
-            )
+    require_snapshots(fleet, names, access.inventory.stack, "all slots are in place")
 
 
 def _replicas_in_sync(access: Access, cluster: ClusterSlots, primary: str) -> list[str]:
