@@ -15,7 +15,7 @@ from topologies.commands.replay import as_data, show, telling
 from topologies.docker.state.state_guard import current_access
 from topologies.errors import UsageError
 from topologies.provision.lifecycle.confirmation import confirm_replacing
-from topologies.servers.closed_for_restore import MOMENT
+from topologies.servers.closed_for_restore import MOMENT, with_source
 
 app = new_app(help=__doc__)
 
@@ -87,7 +87,8 @@ def restore(
         extracted_moment(backups_of(stack), second, say, owner) as (plan, contents),
     ):
         say(f"{utc_time(second)}: {', '.join(f'shard {node.shard} from {node.node}' for node in plan.nodes)}")
-        done = copy_into_closed_stack(target, contents, replace, f"{MOMENT}{second}", say=say, watch=watch)
+        name = with_source(f"{MOMENT}{second}", source=stack.name, target=target.inventory.stack, owner=owner)
+        done = copy_into_closed_stack(target, contents, replace, name, say=say, watch=watch)
     if as_json:
         sources = {str(node.shard): node.node for node in plan.nodes}
         print_json({"at": second, "skew_seconds": plan.skew_seconds, "sources": sources, **as_data(done)})

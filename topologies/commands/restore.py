@@ -36,6 +36,7 @@ from topologies.docker.state.state_guard import current_access
 from topologies.errors import CheckFailed, Undetermined, UsageError
 from topologies.operations.converge.standby_links import await_standby_after_restore
 from topologies.provision.lifecycle.confirmation import confirm_replacing
+from topologies.servers.closed_for_restore import with_source
 from topologies.stack.inventory import Access
 from topologies.stack.lock import RESTORE
 from topologies.stack.spec_project import SpecStack
@@ -102,7 +103,8 @@ def main(
     elif at is not None:
         if shards is not None:
             require_shards(receiver.access().inventory, shards)
-        (rebuild if rebuild_first else prepare_blank_nodes)(current_access(receiver), ARCHIVE, make_console(stderr=True).print)
+        name = with_source(ARCHIVE, source=stack.name, target=receiver.name)
+        (rebuild if rebuild_first else prepare_blank_nodes)(current_access(receiver), name, make_console(stderr=True).print)
         restore_moment(stack, at, to, replace, as_json, owner, yes)
     elif is_made and shards is not None and isinstance(receiver, SpecStack):
         if unfit := [option for option in ("--accept-loss", "--rebuild", "--open-early", "--compare-digest") if given[option]]:
@@ -123,7 +125,8 @@ def main(
                 confirm_replacing(receiver, yes)
             require_restorable(manifest, target.inventory)
             former = [one.slots for one in manifest.shards]
-            (rebuild if rebuild_first else prepare_blank_nodes)(target, manifest.id, report, former)
+            name = with_source(manifest.id, source=stack.name, target=receiver.name)
+            (rebuild if rebuild_first else prepare_blank_nodes)(target, name, report, former)
             target = current_access(receiver) if rebuild_first else target
             options = RestoreOptions(replace=replace, proof=proof, shard=shard, job=job)
             done = restore(backups, target, manifest, report, options=options)

@@ -8,6 +8,7 @@ import pytest
 
 from tests.live.following import follow
 from tests.live.ledger import fill, lost, wait_until_durable
+from tests.waiting import wait_until
 from topologies.backup.job.protocol import Show
 from topologies.backup.job.run_job import run_job
 from topologies.backup.restore.by_copy import copy_into_closed_stack, restore_by_copy
@@ -22,6 +23,7 @@ from topologies.health.observing.observation import observe_stack
 from topologies.remedies import Remedy
 from topologies.servers.application_client import application_client
 from topologies.spec.fields.backup import BackupSettings
+from topologies.stack.program_project import OUTPUTS_VARIABLE
 
 pytestmark = [pytest.mark.live, pytest.mark.full]
 
@@ -111,3 +113,26 @@ def test_an_interrupted_copy_of_a_backup_stays_closed_until_it_is_continued(star
 
     follow(Remedy.RESTORE, stack.script("status").failed(ExitCode.MISSED), stack.env, having=manifest.id).ok()
     assert lost(access, ledger) == []
+
+
+@pytest.mark.parametrize("restore", [restore_by_files, restore_by_copy])
+def test_an_interrupted_restore_into_another_stack_is_continued_from_its_source(start, tmp_path, restore):
+    def interrupt_once_closed(line):
+        if line.startswith(("copying keys", "exchanging the files")):
+            raise KeyboardInterrupt
+
+    source, target = (start({"topology": "standalone", **SMALL}) for _ in range(2))
+    ledger = fill(source.access(), "kept", 50)
+    printed(source, "backup", "create", "--no-digest")
+    backups = StackBackups(source.name, BackupSettings(), source.access())
+    manifest = run_job(backups, Show("latest"))
+    with pytest.raises(KeyboardInterrupt):
+        restore(backups, target.access(), manifest, interrupt_once_closed, options=RestoreOptions())
+    target.container("node-1").restart(timeout=10)
+    wait_until("the node", lambda: observe_stack(target.access()).of("node-1").problem, 60)
+
+    both = tmp_path / "both.json"
+    both.write_text(json.dumps({"source": source.outputs(), "target": target.outputs()}))
+    target.extra_env[OUTPUTS_VARIABLE] = str(both)
+    follow(Remedy.RESTORE, target.script("status").failed(ExitCode.MISSED), target.env, having="--into").ok()
+    assert lost(target.access(), ledger) == []

@@ -49,7 +49,7 @@ from topologies.operations.converge.return_to_shards import return_spare_replica
 from topologies.operations.reshard.journal import discard_restored
 from topologies.remedies import Remedy
 from topologies.servers.capacity import Capacity, read_capacity
-from topologies.servers.closed_for_restore import is_given_up
+from topologies.servers.closed_for_restore import is_given_up, with_source
 from topologies.servers.node_connections import Fleet
 from topologies.servers.replies import info_fields, text
 from topologies.servers.server_connection import Refused
@@ -137,8 +137,9 @@ class _Restore:
         self._report = report
         self._options = options
         self._containers = Containers(access.inventory)
+        self._closed_for = with_source(manifest.id, source=backups.stack, target=access.inventory.stack)
 
-        observation = start_nodes(access, manifest.id, report, replace=options.replace, shard=options.shard)
+        observation = start_nodes(access, self._closed_for, report, replace=options.replace, shard=options.shard)
         self._files, self._nodes = _choose_files(manifest, observation, self._inventory, options.shard)
         self._primaries = [node for node in self._nodes if node.name in self._files]
         self._replicas = [node for node in self._nodes if node.name not in self._files]
@@ -188,7 +189,7 @@ class _Restore:
 
     def _stop_nodes(self) -> None:
         self._result.fetched_seconds = self._seconds()
-        close_for_restore(self._access, self._nodes, self._manifest.id, self._require_unchanged)
+        close_for_restore(self._access, self._nodes, self._closed_for, self._require_unchanged)
         self._report("exchanging the files of the stopped nodes; if interrupted, run the same command again")
         self._containers.kill(self._inventory.sentinels)
         self._containers.kill(self._nodes)

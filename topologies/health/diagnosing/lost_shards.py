@@ -11,7 +11,7 @@ from topologies.health.observing.observation import Observation, abandon_advice
 from topologies.health.observing.shards import LiveShard, live_shards
 from topologies.health.observing.slots import cluster_slots
 from topologies.remedies import Advice, Remedy, by_hand
-from topologies.servers.closed_for_restore import CHECK, FILES, KEYS, MOMENT, backup_to_come
+from topologies.servers.closed_for_restore import CHECK, FILES, KEYS, MOMENT, backup_to_come, split_source
 from topologies.stack.inventory import Inventory
 
 
@@ -58,23 +58,33 @@ def continued_restore(observation: Observation, inventory: Inventory, has_backup
 
     It names the shard if others are open, so that these keep their data.
     """
-    stack, name = inventory.stack, (observation.closed_nodes[0].closed_for or "").removeprefix(CHECK).removeprefix(KEYS)
+    stack = inventory.stack
+    name, source, owner = split_source((observation.closed_nodes[0].closed_for or "").removeprefix(CHECK).removeprefix(KEYS))
     if observation.is_standby:
         return (abandon_advice(observation, when="because a standby takes no backup"),)
-    source, is_backup = inventory.declared.restore_from, name[:1].isdigit()
-    if source and name == backup_to_come(source.stack):
+    restore_from, is_backup = inventory.declared.restore_from, name[:1].isdigit()
+    if restore_from and name == backup_to_come(restore_from.stack):
         return (Remedy.UP(stack),)
-    # The nodes do not record whose backup they get.
-    of_source = (Remedy.UP(stack, when="if it is the backup of `restore_from`"),) if source and is_backup else ()
-    if not has_backups:
+    # Nodes that release 0.8 has closed name no source.
+    may_be_declared = restore_from and is_backup and source in (None, restore_from.stack)
+    by_up = (Remedy.UP(stack, when="if it is the backup of `restore_from`"),) if may_be_declared else ()
+    if not has_backups and source is None:
         abandon = abandon_advice(observation, when="if the `replay` or `restore` cannot be repeated")
-        return *of_source, by_hand("run the same `replay` or `restore` again"), abandon
-    if name.startswith(MOMENT):
-        return (Remedy.RESTORE(stack, "--at", name.removeprefix(MOMENT)),)
+        return *by_up, by_hand("run the same `replay` or `restore` again"), abandon
     if name.startswith(FILES):
         return by_hand("run the same `replay` again"), Remedy.RESTORE(stack, when="to take the latest backup instead")
+    options = [] if source in (None, stack) else ["--into", stack]
+    if name.startswith(MOMENT):
+        options += ["--at", name.removeprefix(MOMENT)]
+        if owner is not None:
+            options += ["--owner", owner]
+        return (Remedy.RESTORE(source or stack, *options),)
+    if is_backup:  # nodes are also closed before a backup is chosen
+        options += ["--backup", name]
     shards = live_shards(observation, inventory).values()
     closed = [shard for shard in shards if any(observation.of(name).closed_for for name in shard.nodes)]
     is_open = [shard for shard in shards if shard not in closed and any(observation.of(name).reachable for name in shard.nodes)]
-    backup = ("--backup", name) if is_backup else ()  # nodes are also closed before a backup is chosen
-    return Remedy.RESTORE(stack, *backup, *(("--shard", str(closed[0].number)) if closed and is_open else ())), *of_source
+    if closed and is_open:
+        options += ["--shard", str(closed[0].number)]
+    restore = Remedy.RESTORE(source or stack, *options)
+    return (*by_up, restore) if source else (restore, *by_up)

@@ -200,7 +200,7 @@ def with_first_steps(advice: Advice, observation: Observation, inventory: Invent
     has_expired = any(node.certificate and node.certificate.expires <= observation.at for node in observation.nodes)
     if has_expired and declared.tls.ca and advice.remedy is Remedy.UP:
         steps.append("renew the files of tls.ca if they have expired")
-    is_own = advice.target == inventory.stack  # advice may concern the other site
+    is_own = advice.target == inventory.stack or advice.arguments[:2] == ("--into", inventory.stack)  # else the other site's
     return replace(advice, first=", and ".join(steps)) if is_own else advice
 
 

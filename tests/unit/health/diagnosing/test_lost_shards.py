@@ -14,6 +14,7 @@ from topologies.health.observing.backups import BACKUP_HOME
 from topologies.health.observing.facts import Facts
 
 RESTORE = "redis-topologies restore --stack shop"
+FROM_OLD = "redis-topologies restore --stack old --into shop"
 UP = "redis-topologies up --stack shop"
 SHARD_2 = ("node-2-1", "node-2-2")
 
@@ -97,6 +98,9 @@ def test_an_unfinished_restore_of_one_shard_is_continued_for_that_shard_alone(cl
         ("keys-of-20261230T164900.971Z", [f"{RESTORE} --backup 20261230T164900.971Z"]),
         ("archive-1798649335", [f"{RESTORE} --at 1798649335"]),
         ("files-0123456789ab", ["", RESTORE]),
+        ("keys-of-20261230T164900.971Z@old", [f"{FROM_OLD} --backup 20261230T164900.971Z"]),
+        ("archive-1798649335@old", [f"{FROM_OLD} --at 1798649335"]),
+        ("archive-1798649335@old:a1e801ba2048", [f"{FROM_OLD} --at 1798649335 --owner a1e801ba2048"]),
     ],
 )
 def test_an_unfinished_restore_is_continued_with_the_data_that_was_chosen(closed_for, commands):
@@ -113,6 +117,8 @@ def test_an_unfinished_restore_is_continued_with_the_data_that_was_chosen(closed
         ("backup-of-old", False, [UP]),
         ("20261230T164900.971Z", True, [f"{RESTORE} --backup 20261230T164900.971Z", UP]),
         ("20261230T164900.971Z", False, [UP, "", f"{RESTORE} --abandon"]),
+        ("20261230T164900.971Z@old", False, [UP, f"{FROM_OLD} --backup 20261230T164900.971Z"]),
+        ("20261230T164900.971Z@other", True, [f"{FROM_OLD.replace('old', 'other')} --backup 20261230T164900.971Z"]),
         ("files-0123456789ab", False, ["", f"{RESTORE} --abandon --accept-loss"]),
         ("archive-1798649335", True, [f"{RESTORE} --at 1798649335"]),
     ],
