@@ -8,12 +8,15 @@ from dataclasses import replace
 
 from topologies.docker.volumes.kept_files import REVIEW_SECONDS, list_kept_files
 from topologies.errors import ToolkitError
+from topologies.health.diagnosing.problem_types import UnassignedSlots
 from topologies.health.diagnosing.problems import find_problems
 from topologies.health.gather import gather_node_facts
 from topologies.health.observing.drill_marks import find_drill_marks
 from topologies.health.observing.facts import Facts
 from topologies.health.observing.observation import Observation, observe_fleet
+from topologies.health.observing.slots import cluster_slots
 from topologies.operations.reshard.journal import Journal
+from topologies.servers.hidden_keys import count_all_keys
 from topologies.servers.node_connections import Fleet, link_age
 from topologies.spec.checks.standby import can_be_site
 from topologies.stack.inventory import Access
@@ -21,12 +24,26 @@ from topologies.stack.inventory import Access
 
 def gather_site_facts(fleet: Fleet, access: Access, observation: Observation) -> Facts:
     """Gather the facts of this site and of the other one. Without those, a diagnosis would miss the copy that it may have."""
-    facts = gather_node_facts(fleet, access, observation)
+    facts = _with_slot_keys(access, gather_node_facts(fleet, access, observation))
     if not can_be_site(access.inventory.declared):
         return facts
     from topologies.operations.standby.other_site import add_other_site  # noqa: PLC0415 - slow, and not every stack needs it
 
     return add_other_site(facts, access)
+
+
+def _with_slot_keys(access: Access, facts: Facts) -> Facts:
+    """If slots have lost their owner, count keys as `repair` does. It can give these slots only to a node with their keys."""
+    problems = find_problems(facts.observation, facts.inventory)
+    if not any(isinstance(problem, UnassignedSlots) and problem.lost_with for problem in problems):
+        return facts
+    slots: set[int] = set()
+    try:
+        for name in cluster_slots(facts.observation, facts.inventory).primaries:
+            slots.update(slot for slot, count in count_all_keys(access, name).items() if count)
+    except ToolkitError as error:
+        return replace(facts, notes=(*facts.notes, f"it is unknown whether a node has keys of the unowned slots: {error!s}"))
+    return replace(facts, slots_with_keys=frozenset(slots))
 
 
 def _new_links(fleet: Fleet, observation: Observation) -> dict[str, tuple[str, str]]:

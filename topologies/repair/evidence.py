@@ -17,11 +17,8 @@ from topologies.operations.converge.silent_nodes import given_up, hangs
 from topologies.operations.reshard.journal import Journal, JournalState
 from topologies.repair.findings import repairable
 from topologies.repair.problem_types import ClusterProblem
-from topologies.servers.hidden_keys import count_hidden_keys
-from topologies.servers.key_connection import KeyLink
+from topologies.servers.hidden_keys import count_all_keys
 from topologies.servers.node_connections import Fleet
-from topologies.servers.replies import SLOT_COUNT
-from topologies.servers.slot_keys import count_keys
 from topologies.stack.inventory import Access, Inventory
 
 
@@ -59,7 +56,7 @@ def look_closer(access: Access, fleet: Fleet, journal: Journal) -> CloserLook:
     slots.observation.require_open("a repair")
     if not slots.primaries:
         return CloserLook(slots, Evidence())
-    keys = {name: _count_keys(access, name) for name in slots.primaries}
+    keys = {name: count_all_keys(access, name) for name in slots.primaries}
     evidence = evidence_of(slots, keys, _read(journal, slots), _hung(access.inventory, slots.observation))
     return CloserLook(slots, replace(evidence, search_blockers=find_search_blockers(fleet, slots.observation)))
 
@@ -99,13 +96,3 @@ def _read(journal: Journal, slots: ClusterSlots) -> JournalState | None:
         return journal.read()
     except ToolkitError:
         return None
-
-
-def _count_keys(access: Access, name: str) -> dict[int, int]:
-    """Keys by slot of a primary, whether it owns the slot or not."""
-    link = KeyLink(access, access.inventory.node(name))
-    try:
-        hidden = count_hidden_keys(link)  # first, because it waits for keys that the server is about to delete
-        return count_keys(link, range(SLOT_COUNT)) | hidden
-    finally:
-        link.close()

@@ -6,6 +6,7 @@ module listens, as current Search and TimeSeries do. Search also delays the trim
 """
 
 from collections.abc import Callable
+from contextlib import closing
 from typing import Any
 
 from topologies.errors import Undetermined
@@ -13,7 +14,8 @@ from topologies.servers.key_connection import KeyLink, RawCommand
 from topologies.servers.node_connections import Link
 from topologies.servers.replies import SLOT_COUNT, cluster_nodes, info_fields, slots_in
 from topologies.servers.server_connection import worked
-from topologies.servers.slot_keys import COUNTED_SLOTS
+from topologies.servers.slot_keys import COUNTED_SLOTS, count_keys
+from topologies.stack.inventory import Access
 from topologies.util.waiting import Deadline
 
 TRIM_SECONDS = 60.0
@@ -54,6 +56,13 @@ def _await_delayed_trim(link: Link, meanwhile: Callable[[], None]) -> None:
     deadline = Deadline("Search to allow the trim", int(setting[1]) / 1000 + DELAY_MARGIN_SECONDS)
     while link.ask("EVAL", AWAITING_TRIM, 0) and deadline.pause():
         meanwhile()
+
+
+def count_all_keys(access: Access, name: str) -> dict[int, int]:
+    """Keys by slot of a primary, whether it owns the slot or not."""
+    with closing(KeyLink(access, access.inventory.node(name))) as link:
+        hidden = count_hidden_keys(link)  # first, because it waits for keys that the server is about to delete
+        return count_keys(link, range(SLOT_COUNT)) | hidden
 
 
 def count_hidden_keys(link: KeyLink) -> dict[int, int]:

@@ -33,8 +33,8 @@ from topologies.migration.target import stack_as_target
 from topologies.operations.converge.closed_nodes import open_nodes
 from topologies.operations.reshard.move_slots import carry_out
 from topologies.operations.reshard.proposal import propose
-from topologies.repair.evidence import _count_keys
 from topologies.servers.application_client import application_client
+from topologies.servers.hidden_keys import count_all_keys
 from topologies.servers.node_connections import node_client
 from topologies.spec.modules.known import load_arguments
 
@@ -441,7 +441,7 @@ def test_keys_that_a_server_is_still_deleting_are_not_misplaced():
 
             new.execute_command("CLUSTER", "MIGRATION", "IMPORT", slot, slot)
             wait_until("the trim", lambda: "" if int(trimming()) else "not begun", 60)
-            assert slot not in _count_keys(access, source)
+            assert slot not in count_all_keys(access, source)
             carry_out(access, propose(access, placement={slot: source}), report=print)
             carry_out(access, propose(access, placement={slot: target}), report=print)
             assert (old.dbsize(), int(trimming())) == (0, 0)

@@ -10,8 +10,9 @@ from typing import Any
 import pytest
 from redis.crc import key_slot
 
+from tests.advice_reader import commands_in
 from tests.live.faults import hang, kill_servers
-from tests.live.following import follow
+from tests.live.following import follow, kind_of
 from tests.live.harness import Stack, module_stack
 from tests.live.ledger import Ledger, fill, lost, wait_until_durable
 from tests.live.movers import assert_whole, kill_in_the_middle, look, stored
@@ -110,6 +111,31 @@ def test_slots_left_half_moved_by_hand_are_moved_to_their_end(stack: Stack, acce
     after = assert_whole(access)
     assert {after.owners[slot] for slot in (both, only_target, only_source)} == {TWO}
     assert lost(access, ledger) == []
+
+
+def test_status_advises_a_plain_repair_only_for_slots_of_which_a_copy_is_left(start) -> None:
+    stack = start({**SPEC, "replicas": 0})
+    access = stack.access()
+    fill(access, "kept", KEYS)
+    live = look(access)
+    still_served, copied = slots_with_keys(live, THREE, 2)
+    first = access.inventory.node(ONE)
+    with Fleet(access) as fleet:
+        open_slot(fleet, live, THREE, ONE, copied)
+        moved = migrate(access, fleet, THREE, ONE, copied, KEYS)
+        order(fleet, ONE, "CLUSTER", "SETSLOT", copied, "STABLE")
+        order(fleet, THREE, "FLUSHALL")
+        order(fleet, THREE, "CLUSTER", "RESET", "HARD")
+        order(fleet, THREE, "CLUSTER", "ADDSLOTS", still_served)  # a blank node would be a lost shard, which a restore rebuilds
+        order(fleet, THREE, "CLUSTER", "BUMPEPOCH")
+        order(fleet, THREE, "CLUSTER", "MEET", first.address, first.port)
+    wait_until("unowned slots", lambda: "" if "gone with its data" in stack.script("status").text else "none", 60)
+
+    follow(Remedy.REPAIR, stack.script("status").failed(10), stack.env).failed(10).says(f"with {moved} key")
+    status = stack.script("status").failed(10)
+    assert [kind_of(command) for command in commands_in(status.text)] == [Remedy.REPAIR_WITH_LOSS]
+    follow(Remedy.REPAIR_WITH_LOSS, status, stack.env).ok()
+    assert assert_whole(access).owners[copied] == ONE
 
 
 def test_a_primary_that_needs_a_replica_gets_it_back_before_keys_move(start) -> None:

@@ -242,10 +242,18 @@ def _sync_loops(facts: Facts, _problems: Sequence[Problem]) -> Found:
 
 def _broken_slots(facts: Facts, problems: Sequence[Problem]) -> Found:
     for problem in problems:
-        if problem.kind in (ProblemKind.UNOWNED_SLOTS, ProblemKind.SLOTS_CLAIMED_TWICE, ProblemKind.OPEN_SLOTS):
-            empty = Remedy.REPAIR_WITH_LOSS(facts.stack, when="if no node holds their keys", gives_up="those keys")
-            is_lost = isinstance(problem, UnassignedSlots) and problem.lost_with
-            yield problem, [Remedy.REPAIR(facts.stack), *([empty] if is_lost else [])]
+        if isinstance(problem, UnassignedSlots) and problem.lost_with:
+            yield problem, _for_lost_slots(facts, problem.slots)
+        elif problem.kind in (ProblemKind.UNOWNED_SLOTS, ProblemKind.SLOTS_CLAIMED_TWICE, ProblemKind.OPEN_SLOTS):
+            yield problem, [Remedy.REPAIR(facts.stack)]
+
+
+def _for_lost_slots(facts: Facts, slots: Sequence[int]) -> list[Advice]:
+    """A plain `repair` helps only with slots of which another primary holds keys."""
+    if facts.slots_with_keys is not None and facts.slots_with_keys.isdisjoint(slots):
+        return [Remedy.REPAIR_WITH_LOSS(facts.stack, when="if that node's volume cannot be brought back", gives_up="their keys")]
+    empty = Remedy.REPAIR_WITH_LOSS(facts.stack, when="if no node holds their keys", gives_up="those keys")
+    return [Remedy.REPAIR(facts.stack), empty]
 
 
 def _moved_replicas(facts: Facts, problems: Sequence[Problem]) -> Found:

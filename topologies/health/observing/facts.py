@@ -43,6 +43,7 @@ class Facts:
     `stopped_move` describes a move of slots that nobody continues; the parameters that it has changed are still in force.
     `search_blockers` are the cluster ids of failed primaries to which Search still sends its queries.
     `abandoned_drills` describes the drills that may have left a fault behind.
+    `slots_with_keys` are those of which some primary holds a key. They are counted only while slots have lost their owner.
     """
 
     inventory: Inventory
@@ -57,6 +58,7 @@ class Facts:
     crashes: tuple["Crash", ...] = ()
     may_have_backups: bool = True
     stopped_move: str = ""
+    slots_with_keys: frozenset[int] | None = None
     abandoned_drills: tuple[str, ...] = ()
     kept: tuple["KeptFiles", ...] = ()
     other_site: OtherSite | None = None
