@@ -106,13 +106,13 @@ def follow_tutorial(user: Program) -> None:
 
     for example in examples:
         output = "".join(printed[line.partition(" ")[2]] for line in example.commands).replace(stack, "shop")
-        output = output.replace("No objective was set", "Every objective was met")  # because of WITHOUT_TIME_LIMITS
+        output = output.replace("measured: No objective was set", "met: Every objective was met")  # see WITHOUT_TIME_LIMITS
         assert missing_lines(example.shown, output) == [], output
     password, address = re.fullmatch(r"redis://:(\w+)@(\S+)\n", printed["connection --url"]).groups()
     progress = printed["up shop.yaml"]
     assert "started node-3-2" in progress and "gets slots" in progress and address in progress, progress
     assert not re.search(f"Gate|carrier|{password}", progress), progress
-    assert "met: " in printed["drill run crash-primary"]
+    assert "measured: " in printed["drill run crash-primary"]
     killed = killed_last(user.folder / "reports" / f"{stack}-crash-primary")
     assert re.search(rf"{killed} +replica of", printed["status"]), printed["status"]
     assert (printed["cli DEL greeting"], printed["cli GET greeting"]) == ("1\n", "hello\n")

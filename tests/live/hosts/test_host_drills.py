@@ -60,7 +60,7 @@ def test_copies_of_a_shard_that_were_moved_to_one_host_are_found_and_separated(s
     stack.script("verify").failed(ExitCode.MISSED).says(f"copies of shard {here.number} share a host")
     hosts = sorted({host_of[shard.primary or ""] for shard in shards})
     seed = next(seed for seed in range(100) if random.Random(seed).choice(hosts) == host_of[moved])  # noqa: S311
-    lost = drill(stack, tmp_path, "lose-host", "--seed", str(seed)).failed(ExitCode.MISSED).says("writes refused")
+    lost = drill(stack, tmp_path, "lose-host", "--seed", str(seed)).failed(ExitCode.MISSED).says("stopped for")
     assert BACK not in lost.text
     stack.script("hosts", "spread").ok()
     assert "share host" not in stack.script("status").ok().text
