@@ -21,7 +21,7 @@ from topologies.drills.report import journal as journals
 LIGHT = ("--rate", "200", "--clients", "4")
 WITHOUT_DOCKER = {"DOCKER_HOST": "unix:///nonexistent"}
 """For the drill itself. Its commands get the engine back."""
-CLIENT_COMMANDS = {"xadd", "xrange", "unlink", "exists", "ping", "info", "client", "cluster", "command", "select"}
+CLIENT_COMMANDS = {"xadd", "xrange", "unlink", "exists", "ping", "info", "client", "cluster", "command", "select", "dbsize"}
 
 
 def command_line(url, report, inject, *options):
@@ -179,6 +179,38 @@ def test_a_script_that_runs_too_long_stops_writing(site, tmp_path, monkeypatch):
     assert server.run("redis-cli dbsize") == "0"
 
 
+def test_two_drills_never_share_a_report(site, tmp_path):
+    server = site.machine()
+    server.start_server(6379)
+    with open_redis(server.ip).under_load(report=tmp_path, rate=100, clients=2, watch_seconds=0) as drill:
+        against(f"redis://{server.ip}", tmp_path, f"touch {tmp_path}/ran").failed(ExitCode.BUSY)
+        server.run("redis-cli client pause 1000 write; sleep 1")
+    assert drill.report.result == "met", drill.report.summary
+    assert not (tmp_path / "ran").exists()
+
+
+def test_a_failed_assertion_is_a_missed_check_of_a_complete_drill(site, tmp_path):
+    server = site.machine()
+    server.start_server(6379)
+    redis = open_redis(server.ip)
+    with pytest.raises(AssertionError, match="mine"), redis.under_load(report=tmp_path, rate=100, watch_seconds=0) as drill:
+        redis.inject(server.command("redis-cli client pause 1000 write; sleep 1"))
+        raise AssertionError("mine")
+    assert (drill.report.result, drill.report.figures["lost"]) == ("missed", (0,))
+    assert journals.load(tmp_path).problems == ()
+
+
+def test_no_file_of_the_current_folder_is_imported(site, tmp_path, monkeypatch):
+    server = site.machine()
+    server.start_server(6379)
+    (tmp_path / "redis.py").write_text("open('imported', 'w')")
+    monkeypatch.chdir(tmp_path)
+    with open_redis(server.ip).under_load(rate=100, watch_seconds=0) as drill:
+        pass
+    assert drill.report.figures["acknowledged"][0] > 0
+    assert not (tmp_path / "imported").exists()
+
+
 @contextmanager
 def frozen_by_a_drill(server, folder):
     inject = f"{server.command('kill -STOP $(cat /tmp/6379.pid)')}; touch {folder}/frozen"
@@ -221,7 +253,7 @@ def test_a_failover_by_dns_is_followed(site, tmp_path):
         f"{old.command('redis-cli failover')}; sleep 2; printf {new.ip} > {tmp_path}/new; mv {tmp_path}/new {tmp_path}/record"
     )
     path = os.pathsep.join([str(tmp_path), os.environ.get("PYTHONPATH", "")])
-    result = against("redis://cache.test", tmp_path / "report", inject, "--max-loss", "0", PYTHONPATH=path).ok()
+    result = against("redis://cache.test", tmp_path / "report", inject, "--max-loss", "0", "--watch", "2", PYTHONPATH=path).ok()
     assert figure(result, "writes refused") >= 1
 
 

@@ -1,0 +1,1 @@
+"""The drill beside a second, independent measurement."""
