@@ -57,10 +57,13 @@ def test_a_sandbox_measures_two_faults_in_a_row_and_judges_only_what_has_a_limit
 
 
 def test_the_ledger_finds_what_the_scripts_own_work_has_deleted(tmp_path):
-    with sandbox() as stack, stack.under_load(max_loss_seconds=0, report=tmp_path, **LIGHT) as drill:
-        stack.client().flushall()
+    with sandbox() as stack:
+        stack.client().mset({f"old:{number}": number for number in range(1000)})
+        with stack.under_load(max_loss_seconds=3, report=tmp_path, **LIGHT) as drill:
+            stack.client().flushall()
     assert drill.report.result == "missed"
     assert drill.report.figures["lost"][0] >= 100
+    assert (drill.report.figures["keys before"], drill.report.figures["keys after"]) == ((1000,), (0,))
 
 
 def test_an_exception_leaves_the_block_after_the_heal_and_the_report(cluster, tmp_path):

@@ -47,8 +47,10 @@ CASES = {
     "a failover in time": Case(sentinel, "{kill}", "met", max_downtime=8, max_loss=1, heal="{start}", timeout=30),
     "a failover that is too slow": Case(sentinel, "{kill}", "missed", max_downtime=1, heal="{start}", timeout=30),
     "all keys are deleted": Case(one_server, "{cli} flushall", "missed", max_loss=3, says="keys before"),
-    "all keys are deleted, without INFO": Case(one_server, "{cli} flushall", "unknown", max_loss=3, login="shop@"),
-    "all keys are evicted": Case(cache, EVICTION, "unknown", max_loss=0),
+    "all keys are deleted, without INFO": Case(
+        one_server, "{cli} flushall", "unknown", max_loss=3, login="shop@", says="does not show whether it evicts"
+    ),
+    "all keys are evicted": Case(cache, EVICTION, "unknown", max_loss=0, says="has evicted keys"),
     "a hiccup before the real fault": Case(
         one_server, "({freeze}; sleep 0.7; {thaw}; sleep 7; {kill}; sleep 0.3; {start}) &", "missed", max_loss=0, timeout=30
     ),

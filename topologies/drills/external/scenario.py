@@ -196,7 +196,14 @@ class ExternalScenario(Scenario):
             "has_primary_changed": self.target.has_primary_changed,
             "watched_seconds": self._watched_seconds,
         }
-        return repetition.with_check(Check("effect", verdict, summary, figures))
+        return repetition.with_check(self._check_eviction(repetition)).with_check(Check("effect", verdict, summary, figures))
+
+    def _check_eviction(self, repetition: Repetition) -> Check | None:
+        """Says why missing writes were not counted as lost."""
+        lost = repetition.check("lost")
+        if self.target.eviction_risk is None or lost is None or not lost.figures["unread"]:
+            return None
+        return Check("eviction", Verdict.UNKNOWN, f"missing writes may be lost or evicted, because {self.target.eviction_risk}")
 
 
 def _damage(repetition: Repetition, request_timeout: float) -> str | None:

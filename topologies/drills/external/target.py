@@ -39,7 +39,8 @@ class ExternalTarget(Target):
         self._remarks = remarks
         self._known = set(self.first_survey.views)
         """The servers that this machine has reached."""
-        self._eviction_risk = eviction_risk(self.first_survey, self.first_survey)
+        self.eviction_risk = eviction_risk(self.first_survey, self.first_survey)
+        """Why keys of the drill may have been evicted, or None."""
         self.has_primary_changed = False
         self._last_survey = self.first_survey
         self._run_id = ""
@@ -57,7 +58,7 @@ class ExternalTarget(Target):
     def look(self) -> Survey:
         found = survey(self.address, self.layout, self._known)
         self._known.update(found.views)
-        self._eviction_risk = self._eviction_risk or eviction_risk(self.first_survey, found)
+        self.eviction_risk = self.eviction_risk or eviction_risk(self.first_survey, found)
         self.has_primary_changed = self.has_primary_changed or has_new_primary(self.first_survey, found)
         self._last_survey = found
         return found
@@ -160,11 +161,7 @@ class ExternalTarget(Target):
 
     def may_have_evicted(self) -> bool:
         self.look()
-        if self._eviction_risk is not None:
-            self._remarks.notes.append(
-                f"Missing writes that an eviction could explain count as unread, not as lost, because {self._eviction_risk}."
-            )
-        return self._eviction_risk is not None
+        return self.eviction_risk is not None
 
     def remove_leftovers(self) -> list[str]:
         """The clients have removed what they could reach, so this only names what may be left."""

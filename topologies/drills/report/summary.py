@@ -66,6 +66,8 @@ def _caveats(repetitions: Sequence[Repetition]) -> Iterator[str]:
     """What a reader would not expect from the figures."""
     if any(window.stopped_until_heal for repetition in repetitions for window in repetition.hit):
         yield "no failover brought writes back while the fault lasted"
+    for check in _checks(repetitions, "eviction"):
+        yield check.summary
     for check in _checks(repetitions, "effect"):
         if check.verdict is Verdict.TRUE and not check.figures.get("has_primary_changed"):
             yield f"no primary was seen to change, although the drill watched for {_number(check, 'watched_seconds'):g} s"
