@@ -5,7 +5,7 @@ The figures come from `FailurePolicy`, as do the objectives of drills and the ta
 
 from dataclasses import asdict, dataclass
 
-from topologies.spec.default_objectives import failover_bound_seconds, policy_of
+from topologies.spec.default_objectives import policy_of
 from topologies.spec.failure_policy import EVERYSEC, FailurePolicy
 from topologies.spec.fields.stack import Spec
 
@@ -32,7 +32,7 @@ def guarantees(spec: Spec) -> Guarantees:
         server_killed=_server_killed(policy),
         machine_loses_power=_machine_loses_power(policy),
         primary_cut_off=_primary_cut_off(policy),
-        writes_stop=_writes_stop(policy, failover_bound_seconds(spec)),
+        writes_stop=_writes_stop(policy),
     )
 
 
@@ -70,10 +70,10 @@ def _primary_cut_off(policy: FailurePolicy) -> str:
     return "it stays the only primary, nothing is lost" if policy.replicas else "it continues alone, there are no replicas"
 
 
-def _writes_stop(policy: FailurePolicy, bound_seconds: int) -> str:
+def _writes_stop(policy: FailurePolicy) -> str:
     where = "to one shard " if policy.timing.topology == "cluster" and not policy.full_coverage else ""
-    if policy.takes_over("crash"):
-        return f"writes {where}stop for at most {bound_seconds} s when a primary is killed"
+    if bound := policy.failover("crash"):
+        return f"writes {where}stop for at most {round(bound.with_slack, 2):g} s when a primary is killed"
     if policy.fails_over:
         return f"writes {where}stop until a killed primary is back, because its successor has too few replicas without it"
     if policy.replicas:

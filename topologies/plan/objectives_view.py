@@ -17,6 +17,7 @@ from topologies.spec.objectives import Objectives
 MEASURED = "measured only"
 OWN = " *"
 """Marks values from the spec."""
+LEGEND = "bound: follows from the timeouts of the spec; `redis-topologies manual guarantees` explains each kind of fault"
 
 
 def objectives_data(spec: Spec) -> dict[str, Any]:
@@ -51,7 +52,7 @@ def objectives_view(spec: Spec) -> RenderableType:
         facts.add_row(name, _styled(value))
     own = given.model_dump(exclude_defaults=True)
     note = [Text("* from the spec; the others follow from topology and policies", "dim")] if own else []
-    return Group(table, Text(), facts, *note)
+    return Group(table, Text(LEGEND, "dim"), Text(), facts, *note)
 
 
 def _styled(text: str) -> Text:
