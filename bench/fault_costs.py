@@ -63,7 +63,7 @@ def dead_process(target: Target, redis: ExternalRedis) -> None:
     redis.inject(f"docker exec {target.containers[target.primary()]} sh -c {script} || true")
 
 
-def lost_machine(target: Target, redis: ExternalRedis) -> None:
+def killed_container(target: Target, redis: ExternalRedis) -> None:
     """The address of a killed container is silent, like that of a machine without power."""
     container = target.containers[target.primary()]
     redis.inject(f"docker kill {container}", heal=f"docker start {container}")
@@ -72,7 +72,7 @@ def lost_machine(target: Target, redis: ExternalRedis) -> None:
 FAULTS: dict[str, Callable[[Target, ExternalRedis], None]] = {
     "planned failover": planned_failover,
     "dead process": dead_process,
-    "lost machine": lost_machine,
+    "killed container": killed_container,
 }
 
 

@@ -11,7 +11,7 @@ engine:
 sentinel:
   count: 3
   quorum: 2                   # sentinels that must agree that the primary is down
-  down_after_seconds: 5       # a failover takes about half a second longer
+  down_after_seconds: 5       # a failover takes about 1.2 s longer
   service: main               # clients ask the sentinels for this name
 
 memory:

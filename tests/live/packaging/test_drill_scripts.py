@@ -17,7 +17,7 @@ SPEC = "topology: cluster\ncluster: {node_timeout_seconds: 2}\n"
 @pytest.fixture(scope="module")
 def user(installation):
     user = new_user(installation, wheel_of(installation))
-    shutil.copytree(ROOT / "examples" / "drills", user.folder, dirs_exist_ok=True)
+    shutil.copytree(ROOT / "scripts" / "drills", user.folder, dirs_exist_ok=True)
     give_to_user(user.folder)
     return dataclasses.replace(user, env={**user.env, "PATH": f"{user.env['HOME']}/venv/bin:{user.env['PATH']}"})
 

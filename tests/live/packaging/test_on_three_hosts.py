@@ -35,7 +35,7 @@ def user(machines, installation):
     user = with_ssh(new_user(installation, wheel_of(installation)), machines)
     user = dataclasses.replace(user, env={**user.env, "PATH": f"{user.env['HOME']}/venv/bin:{user.env['PATH']}"})
     stack = fresh_name("shop")
-    shutil.copytree(ROOT / "examples" / "drills", user.folder, dirs_exist_ok=True)
+    shutil.copytree(ROOT / "scripts" / "drills", user.folder, dirs_exist_ok=True)
     (user.folder / f"{stack}.yaml").write_text(yaml.safe_dump(SPEC))
     give_to_user(user.folder)
     with up_on_hosts(user, stack):
