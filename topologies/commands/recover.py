@@ -16,6 +16,7 @@ from topologies.provision.lifecycle.recovery import recover
 from topologies.stack.lock import UPDATE
 from topologies.stack.pending_edits import edit_notes
 from topologies.stack.program_project import ProgramProject
+from topologies.stack.pulumi_cli.failures import NoStack
 from topologies.stack.spec_project import SpecProject, SpecStack
 from topologies.stack.stack import Stack
 
@@ -38,9 +39,18 @@ def main(context: typer.Context, stack: NameOption = None) -> None:
             for note in edit_notes(found):
                 _report(note)
         else:
-            recover(found)
+            _recover(found)
             StateGuard.of(found, owner).save()
     _report(f"stack {found} can go on")
+
+
+def _recover(stack: Stack) -> None:
+    try:
+        recover(stack)
+    except NoStack:
+        if isinstance(stack, SpecStack):
+            raise stack.missing() from None
+        raise
 
 
 def _stack_and_owner(project: SpecProject | ProgramProject, name: str | None) -> tuple[Stack, str]:

@@ -52,7 +52,7 @@ def test_an_engine_that_does_not_answer_is_named_with_the_way_out(stack: Stack) 
     stack.extra_env["DOCKER_HOST"] = f"unix://{stack.folder}/no-engine.sock"
     try:
         stack.preview().failed().says(f"no Docker engine answers at unix://{stack.folder}/no-engine.sock", "DOCKER_HOST")
-        stack.script("up").failed(UNREACHABLE).says("Docker engine at", "does not answer")
+        stack.script("up").failed(UNREACHABLE).says("no Docker engine answers at", "DOCKER_HOST")
     finally:
         del stack.extra_env["DOCKER_HOST"]
     nothing_was_made(stack)
@@ -223,7 +223,7 @@ def test_a_wrong_passphrase_is_said_to_be_wrong(standing: Stack) -> None:
 def test_a_stack_that_does_not_exist_is_named(standing: Stack, script: str) -> None:
     name = f"{PREFIX}nobody"
     result = run([sys.executable, f"scripts/{script}.py", "--stack", name], standing.env)
-    result.failed(UNREACHABLE).says(f"no stack {name}", f"redis-topologies up --stack {name}")
+    result.failed(UNREACHABLE).says(f"no stack {name}", standing.name, f"redis-topologies init {name}")
 
 
 @pytest.mark.parametrize("script", ["up", "down"])
