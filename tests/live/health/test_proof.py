@@ -84,7 +84,7 @@ def test_a_user_with_too_many_rights_and_an_open_default_user_are_found(stack: S
         assert found.pop("a user of a data node cannot do what it must not") == {"node-2-1-monitor"}
         assert found.pop("the server really refuses what a user must not do") == {"node-2-1-monitor-CONFIG GET masterauth"}
         assert found.pop("nobody can log in as the default user") == {"node-3-1"}
-        assert found.pop("a wrong password is refused") == {"node-3-1-default"}
+        assert found.pop("a wrong password without a user name is refused") == {"node-3-1"}
         unguarded = found.pop("a client without a password is refused")
         assert {subject.partition("-PING")[0] for subject in unguarded if "PING" in subject} == {"node-3-1"}
         assert found == {"the stack as a whole is as declared": {""}}

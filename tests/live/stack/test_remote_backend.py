@@ -1,8 +1,8 @@
 """Pulumi's state in an object store, whose URL each colleague spells differently."""
 
+import subprocess
 from pathlib import Path
 from urllib.parse import urlsplit
-from urllib.request import Request, urlopen
 
 import pytest
 
@@ -24,9 +24,16 @@ def containers(stack: Stack) -> dict[str, str]:
     return {container.id: container.labels[f"{LABEL}.owner"] for container in found}
 
 
+def create_bucket(url: str) -> None:
+    """The server of the fixture `bucket` accepts only requests that are signed with its LOGIN."""
+    command = ["curl", "--fail-with-body", "--no-progress-meter", "--noproxy", "*", "--config", "-", "--request", "PUT", url]
+    settings = f'aws-sigv4 = "aws:amz:us-east-1:s3"\nuser = "{":".join(LOGIN.values())}"\n'
+    subprocess.run(command, input=settings, text=True, check=True, timeout=30)
+
+
 def test_a_stack_stays_the_same_under_every_spelling(bucket: str, tmp_path: Path, pytestconfig: pytest.Config) -> None:  # noqa: F811
     endpoint = f"http://{urlsplit(bucket.removeprefix('s3:')).netloc}"
-    urlopen(Request(f"{endpoint}/states", method="PUT"), timeout=30).close()  # noqa: S310 - the test's own server
+    create_bucket(f"{endpoint}/states")
     options = f"endpoint={endpoint}&s3ForcePathStyle=true"
     with throw_away_stack("remote", SPEC, tmp_path, pytestconfig) as stack:
         stack.extra_env |= {**LOGIN, "AWS_EC2_METADATA_DISABLED": "true"}
