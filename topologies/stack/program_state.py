@@ -13,6 +13,7 @@ from topologies.util.user_files import read_user_text
 COMPONENT_TYPE = "redis:topology:Topology"
 """Part of the URN of every resource below it: a type per topology would replace everything when the topology changes."""
 FILES_TYPE = "pulumi-python:dynamic/redis:Files"
+CONTAINER_TYPE = "docker:index/container:Container"
 
 
 def read_outputs(path: Path) -> dict[str, dict[str, Any]]:
@@ -54,8 +55,11 @@ def stacks_in_state(exported: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
     resources = (exported.get("deployment") or {}).get("resources") or ()
     for resource in (resource for resource in resources if resource.get("type") == COMPONENT_TYPE):
         outputs = revealed(resource.get("outputs") or {})
-        if not _is_stack(outputs):
-            outputs = _planned_outputs([child for child in resources if child.get("parent") == resource["urn"]])
+        children = [child for child in resources if child.get("parent") == resource["urn"]]
+        if _is_stack(outputs):
+            outputs["inventory"] = _with_new_nodes(outputs["inventory"], children)
+        else:
+            outputs = _planned_outputs(children)
         if outputs:
             beginning, *_, component = resource["urn"].split("::")
             names = {"pulumi_stack": beginning.split(":")[-1], "component": component}
@@ -69,14 +73,39 @@ def _planned_outputs(children: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
     Pulumi writes outputs only after a successful update, but `status`, `logs` and `switchover` are needed most after a failed
     one. The version of the servers is not known yet, so the declared one stands in.
     """
-    inputs = (revealed(child.get("inputs") or {}) for child in children if child["type"] == FILES_TYPE)
-    files = next((found for found in inputs if found.get("inventory_json")), None)
+    files = _files_with_inventory(children)
     credentials = next((child for child in children if child["type"] == CREDENTIALS_TYPE), None)
     if files is None or credentials is None:
         return {}
     inventory = json.loads(files["inventory_json"])
     inventory["engine"] |= {"image_id": files["image"], "version": inventory["spec"]["engine"]["version"]}
     return {"inventory": inventory, "credentials": revealed(credentials["outputs"]["passwords"])}
+
+
+def _with_new_nodes(inventory: dict[str, Any], children: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
+    """Add the nodes that an update has created before it failed, or while it still runs. They may serve slots already.
+
+    All else stays as the last successful update has left it. So a change of the topology adds no nodes, which would not fit that.
+    """
+    files = _files_with_inventory(children)
+    if files is None:
+        return inventory
+    planned = json.loads(files["inventory_json"])
+    created = [child.get("inputs", {}).get("name") for child in children if child["type"] == CONTAINER_TYPE]
+    known = {node["name"] for node in inventory["nodes"]}
+    new = [node for node in planned["nodes"] if node["name"] not in known and node["container"] in created]
+    if not new or planned["topology"] != inventory["topology"]:
+        return inventory
+    spec = inventory["spec"]
+    if spec.get("hosts"):  # a new node may be on a new host
+        spec = {**spec, "hosts": {**planned["spec"]["hosts"], **spec["hosts"]}}
+    return {**inventory, "nodes": [*inventory["nodes"], *new], "spec": spec}
+
+
+def _files_with_inventory(children: Sequence[Mapping[str, Any]]) -> dict[str, Any] | None:
+    """The inputs of the resource that stores the inventory which the last update has planned."""
+    inputs = (revealed(child.get("inputs") or {}) for child in children if child["type"] == FILES_TYPE)
+    return next((found for found in inputs if found.get("inventory_json")), None)
 
 
 def choose(name: str | None, known: Mapping[str, Mapping[str, Any]]) -> str:

@@ -175,8 +175,10 @@ class SpecStack(Stack):
 
     def outputs(self) -> Mapping[str, Any]:
         try:
-            outputs = self.home.outputs
-            return outputs if "inventory" in outputs else stacks_in_state(self.home.state).get(self.name, {})
+            of_component = stacks_in_state(self.home.state).get(self.name, {})
+            if "connection" in of_component:
+                return of_component
+            return self.home.outputs if "inventory" in self.home.outputs else of_component
         except NoStack:
             raise self.missing() from None
 

@@ -10,10 +10,11 @@ from functools import partial
 from typing import Any
 
 import pytest
+from docker.errors import APIError
 
 from tests.conftest import FIGURE
 from tests.live.faults import roles
-from tests.live.harness import Stack
+from tests.live.harness import Stack, engine
 from tests.live.ledger import BATCH, Ledger, Load, fill, lost, wait_until_durable
 from tests.live.movers import assert_whole, look
 from tests.live.shapes import (
@@ -28,7 +29,7 @@ from tests.live.shapes import (
     told_by_up,
 )
 from tests.waiting import wait_until
-from topologies.errors import Unreachable
+from topologies.errors import ExitCode, Unreachable
 from topologies.operations.converge import scaling
 from topologies.operations.converge.leaving_nodes import Change
 from topologies.operations.reshard.journal import Journal
@@ -335,4 +336,34 @@ def test_nodes_that_were_forgotten_and_not_yet_reset_leave_with_the_next_up(make
     stack.configure(shards="3")
     stack.up().ok()
     assert len(data_containers(stack)) == 6
+    assert lost(stack.access(), ledger) == []
+
+
+def test_commands_show_a_new_node_that_has_made_up_fail(make: Make) -> None:
+    spec = {**CLUSTER, "replicas": 0, "persistence": {"policy": "rdb"}}
+    stack = make(spec)
+    ledger = fill(stack.access(), "kept", 500)
+    stack.write_spec({**spec, "shards": 4})
+
+    def block_snapshots() -> str:
+        """The move of slots then fails at its last step, or the node does not start."""
+        try:
+            return "it starts" if stack.container("node-4-1").exec_run(["mkdir", "/data/dump.rdb"]).exit_code else ""
+        except APIError as error:
+            return str(error)
+
+    with ThreadPoolExecutor(1) as pool:
+        update = pool.submit(stack.script, "up")
+        wait_until("the new node", block_snapshots, JOURNAL_SECONDS, 0.2)
+        print(update.result().failed().told())
+    print(stack.script("status").failed(ExitCode.MISSED).says("node-4-1").told())
+    stack.script("logs", "node-4-1").ok().says("dump.rdb")
+    stack.script("backup", "create", "--no-digest").ok().says("about 500 keys")
+
+    volume = {f"redis-{stack.name}-node-4-1-data": {"bind": "/data", "mode": "rw"}}
+    engine().containers.run(
+        stack.access().inventory.engine.image, ["/data/dump.rdb"], entrypoint="rmdir", volumes=volume, remove=True
+    )
+    stack.script("up").ok()
+    stack.script("status").ok().says("4 shards")
     assert lost(stack.access(), ledger) == []
