@@ -29,6 +29,7 @@ from topologies.monitoring.operations import mark_operation
 from topologies.servers.application_client import application_client
 from topologies.spec.fields.backup import BackupSettings
 from topologies.spec.host_names import LOCAL_HOST
+from topologies.spec.stored import stored_spec
 from topologies.stack.inventory import Access
 from topologies.stack.stack import locks_of
 from topologies.throwaway.isolation import copied_spec
@@ -96,7 +97,7 @@ def rehearse(backups: StackBackups, spec: Mapping[str, Any] | None, backup: str,
                 raise Undetermined(f"its data could not be compared with the digest: {done.unproven}")
             outcome = _outcome(manifest, done, up_seconds, restore_seconds=time.monotonic() - restore_began)
             _use_as_application(temporary.access)
-            limit = backups.settings.objectives.rto_seconds
+            limit = stored_spec(real_spec).backup.objectives.rto_seconds  # an exported key has no objectives
             if limit and outcome["rto_seconds"] > limit:
                 raise CheckFailed(f"it took {outcome['rto_seconds']:.1f} s, backup.objectives.rto_seconds is {limit:g}")
     except (Busy, NoTunnel):  # neither is a failure of this backup
