@@ -10,9 +10,9 @@ import time
 from collections import deque
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
+from functools import cached_property
 from pathlib import Path
 from typing import IO, Any
-from urllib.parse import quote
 
 from topologies.drills.first_use import FIRST_USE_SECONDS, FirstUse
 from topologies.drills.judge.verdict import Verdict
@@ -24,6 +24,7 @@ from topologies.stack.connection_variables import variables
 from topologies.stack.inventory import Access
 from topologies.throwaway.isolation import without_connection
 from topologies.util.progress import Report
+from topologies.util.shell_secrets import redact, secrets_in
 
 STOP_SECONDS = 5.0
 CONTROL_SECONDS = 2.0
@@ -44,8 +45,11 @@ class UserCommand:
     timeout_seconds: float = 60.0
 
     def redacted(self, text: str) -> str:
-        password = self.connection["password"]
-        return text.replace(quote(password, safe=""), "***").replace(password, "***")
+        return redact(text, self._secrets)
+
+    @cached_property
+    def _secrets(self) -> tuple[str, ...]:
+        return self.connection["password"], *secrets_in(self.line)
 
 
 def connection_now(connection: Mapping[str, Any], access: Access) -> Mapping[str, Any]:

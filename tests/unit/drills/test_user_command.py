@@ -44,6 +44,16 @@ def test_it_gets_the_connection_and_its_output_is_kept_without_the_password(tmp_
     assert (tmp_path / COMMAND_LOG).read_text() == "\n".join(result.last_lines)
 
 
+def test_other_passwords_of_the_command_reach_no_report(tmp_path, monkeypatch):
+    monkeypatch.setenv("API_TOKEN", "from-variable")
+    line = 'DB_PASSWORD=hunter2; echo $DB_PASSWORD "$API_TOKEN" postgres://shop:in%40url@db; set -x; : --password flagged'
+    with running(UserCommand(line, CONNECTION)) as command:
+        result = command.result(1, 0.0, tmp_path)
+    report = result.model_dump_json() + (tmp_path / COMMAND_LOG).read_text()
+    assert "postgres://shop:***@db" in report
+    assert [secret for secret in ("hunter2", "from-variable", "in%40url", "flagged") if secret in report] == []
+
+
 def test_it_does_not_inherit_the_sentinels_of_another_stack(tmp_path, monkeypatch):
     monkeypatch.setenv("REDIS_SENTINELS", "production.example:26379")
     with running(UserCommand('echo "${REDIS_SENTINELS-none}"', CONNECTION)) as command:
