@@ -9,13 +9,36 @@ import pytest
 
 from tests.live.envoy import VERSIONS, envoy
 from tests.live.harness import run
-from tests.live.loopback import LOOPBACK, cluster, redis_program, redis_server, sentinel_with_user, tls_server_without_name
+from tests.live.loopback import (
+    LOOPBACK,
+    cli,
+    cluster,
+    redis_program,
+    redis_server,
+    sentinel_with_user,
+    tls_server_without_name,
+    wait_for_output,
+)
 from tests.live.twemproxy import twemproxy
 from topologies import ExitCode
 
 
 def against(url, report, inject, *options, **env):
-    words = [url, "--inject", inject, "--report", str(report), "--json", "--rate", "100", "--clients", "2", *options]
+    words = [
+        url,
+        "--inject",
+        inject,
+        "--report",
+        str(report),
+        "--json",
+        "--rate",
+        "100",
+        "--clients",
+        "2",
+        "--watch",
+        "3",
+        *options,
+    ]
     return run([sys.executable, "-m", "topologies.commands", "drill", "against", *words], {**os.environ, **env}, 200)
 
 
@@ -71,3 +94,51 @@ def test_a_certificate_without_a_name_works_with_the_advised_option(tmp_path):
         against(url, report, inject).failed(ExitCode.UNREACHABLE).says("name that CA with --ca")
         against(url, report, inject, "--ca", ca).failed(ExitCode.UNREACHABLE).says("--no-check-hostname")
         assert_measured(against(url, report, inject, "--ca", ca, "--no-check-hostname"))
+
+
+WRITER = "~redis-topologies:drill:* +xadd +xrange +unlink"
+CLUSTER_WRITER = f"{WRITER} +cluster|slots +command"
+SHOP = {"REDIS_SOURCE_PASSWORD": "secret"}
+
+
+def assert_refused_before_the_fault(url, folder, code, *words):
+    against(url, folder / "report", f"touch {folder}/fault", **SHOP).failed(code).says(*words)
+    assert not (folder / "fault").exists()
+
+
+def test_a_cluster_needs_the_documented_rights_and_each_missing_one_is_named(tmp_path):
+    with cluster(f"user shop on >secret {CLUSTER_WRITER}") as ports:
+        url = f"redis://shop@{LOOPBACK}:{ports[0]}"
+        assert_measured(against(url, tmp_path / "report", pause_of(*ports), **SHOP))
+        for command in ("xadd", "xrange", "unlink", "command", "cluster|slots"):
+            for port in ports:
+                cli(port, "acl", "setuser", "shop", *CLUSTER_WRITER.split(), f"-{command}")
+            code = ExitCode.UNREACHABLE if command == "cluster|slots" else ExitCode.MISSED
+            assert_refused_before_the_fault(url, tmp_path, code, f"'{command}'")
+        assert [cli(port, "dbsize") for port in ports] == ["0", "0"]
+
+
+@pytest.mark.parametrize(
+    ("line", "path", "words"),
+    [
+        ("", "/2", "'select'"),
+        ('rename-command XRANGE ""', "", "has no streams"),
+        ("maxmemory 1", "", "maxmemory"),
+    ],
+    ids=["another database", "no streams", "full"],
+)
+def test_the_one_thing_that_a_server_lacks_is_named(tmp_path, line, path, words):
+    with redis_server("user shop on >secret ~* +@write +@read", line) as port:
+        assert_refused_before_the_fault(f"redis://shop@{LOOPBACK}:{port}{path}", tmp_path, ExitCode.MISSED, words)
+
+
+def test_keys_that_the_login_may_not_use_lead_to_the_prefix(tmp_path):
+    with redis_server("user shop on >secret ~shop:* +@all") as port:
+        assert_refused_before_the_fault(f"redis://shop@{LOOPBACK}:{port}", tmp_path, ExitCode.MISSED, "--prefix")
+
+
+def test_a_replica_is_called_one(tmp_path):
+    user = "user shop on >secret ~* +@all"
+    with redis_server() as primary, redis_server(user, f"replicaof {LOOPBACK} {primary}") as port:
+        wait_for_output(port, "master_link_status:up", "info", "replication")
+        assert_refused_before_the_fault(f"redis://shop@{LOOPBACK}:{port}", tmp_path, ExitCode.MISSED, "is a replica")

@@ -55,7 +55,7 @@ def announcement(address: Address, layout: Layout, load: Load, prefix: str) -> l
 
 
 class ExternalScenario(Scenario):
-    """Creating it writes and removes one key on each primary, and raises ToolkitError if that fails."""
+    """Creating it writes and removes a few keys, and raises ToolkitError if that fails."""
 
     target: ExternalTarget
 

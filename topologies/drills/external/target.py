@@ -5,10 +5,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace
 
-import redis
-
-from topologies.drills.external.address import Address, Server, name_of
-from topologies.drills.external.layout import FIRST_TIMEOUTS, Layout, connect, explain
+from topologies.drills.external.address import Address, name_of
+from topologies.drills.external.layout import Layout
 from topologies.drills.external.survey import Survey, count_keys, eviction_risk, has_new_primary, survey, unsettled
 from topologies.drills.load.launcher import start_process, synchronise
 from topologies.drills.load.load_plan import Load, plan_lanes
@@ -16,13 +14,15 @@ from topologies.drills.load.process_settings import ClientSettings, DataNode, Ex
 from topologies.drills.load.processes import MAIN, LoadProcesses
 from topologies.drills.repetition import Remarks
 from topologies.drills.target import Description, LoadStart, Target
-from topologies.errors import CheckFailed
+from topologies.errors import CheckFailed, Unreachable
 from topologies.util.interruption import uninterrupted
 from topologies.util.waiting import Deadline
 
 MOST_WRITES = 1_000_000
 CLEAN_UP_SECONDS = 30.0
 POLL_SECONDS = 0.5
+TRIAL = "topologies.drills.external.trial"
+TRIAL_SECONDS = 120.0
 TOPOLOGIES = {"address": "one server or proxy", "sentinel": "sentinel", "cluster": "cluster"}
 
 
@@ -67,29 +67,13 @@ class ExternalTarget(Target):
         return count_keys(self.address, self.layout)
 
     def require_writable(self) -> None:
-        """Try the drill's commands on one key of each primary. Raises CheckFailed or Unreachable."""
-        lanes = plan_lanes(f"trial-{secrets.token_hex(4)}", len(self.shards), self.layout.slots, prefix=self._prefix)
-        for lane, server in zip(lanes, self.layout.primaries.values(), strict=True):
-            try:
-                self._try_commands(server, lane.key)
-            except redis.ReadOnlyError:
-                raise CheckFailed(f"{name_of(server)} is a replica; name the primary, or a sentinel") from None
-            except redis.ResponseError as error:
-                raise CheckFailed(
-                    f"{name_of(server)} refuses the drill's writes: {str(error).rstrip('.')}. The login needs XADD, XRANGE and "
-                    f"UNLINK on keys that begin with {self._prefix}:, and --prefix chooses other keys"
-                ) from None
-            except (redis.RedisError, OSError) as error:
-                raise explain(self.address, server, error) from None
-
-    def _try_commands(self, server: Server, key: str) -> None:
-        with connect(self.address, server, FIRST_TIMEOUTS, database=self.layout.database) as client:
-            client.unlink(key)  # first, so that nothing is written that cannot be removed
-            client.xrange(key)
-            try:
-                client.xadd(key, {"v": "trial"}, id="1-0")
-            finally:
-                client.unlink(key)
+        """Have the clients try their commands on keys like theirs. Raises CheckFailed or Unreachable."""
+        settings = self._client_settings(f"trial-{secrets.token_hex(4)}")
+        with start_process(settings.to_data(), lambda _history: None, None, module=TRIAL, name="the trial") as process:
+            outcome = process.ask("try", within=TRIAL_SECONDS, primaries=self.layout.primaries)
+        if outcome:
+            kind = Unreachable if outcome["is_unreachable"] else CheckFailed
+            raise kind(outcome["problem"])
 
     @contextmanager
     def start_load(self, start: LoadStart) -> Iterator[LoadProcesses]:
