@@ -140,6 +140,7 @@ class Inventory(_Frozen):
     `parameters` maps parameter to declared value, and `users` user to ACL rules (no password), per kind of node (`data`,
     `sentinel`), for comparison with the live servers; `spec` is the spec that the stack was made from, as plain data. `ca`
     holds the certificates with which clients check the servers; empty without TLS. `primary`: see `published_primary`.
+    `transformed` names the inputs of containers that the transforms of a Pulumi program set.
     """
 
     schema_version: int
@@ -161,6 +162,7 @@ class Inventory(_Frozen):
     spec: dict[str, Any]
     chosen_helper_host: str | None = None
     primary: str = ""
+    transformed: tuple[str, ...] = ()
     accepts_eviction: bool = Field(False, exclude=True)
 
     @field_validator("spec")

@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from topologies.docker.containers.container import NOBODY
+from topologies.docker.containers.foreign_limits import FOREIGN_LIMITS
 from topologies.plan.config_files import TLS_ARGUMENT
 from topologies.plan.memory import SENTINEL_CONTAINER_LIMIT, container_limit
 from topologies.plan.nodes import LABEL_PREFIX
@@ -15,7 +16,7 @@ from topologies.stack.inventory import Inventory, NodeEntry
 from topologies.stack.ownership import THROWAWAY_OWNER
 from topologies.util.byte_sizes import MIB
 
-SET_BACK = ("memory", "CPUs", "restart policy", "networks")
+SET_BACK = ("memory", "restart policy", "networks", *FOREIGN_LIMITS)
 """Settings that can be changed on a running container, by hand and by the convergence."""
 HARDENED = {
     "state": "running",
@@ -24,6 +25,31 @@ HARDENED = {
     "capabilities": "none",
     "new privileges": "no",
 }
+SET_BY_INPUT = {
+    "capabilities": ("capabilities",),
+    "cpuQuota": ("CPUs",),
+    "cpuSet": ("CPU set",),
+    "cpuShares": ("CPU shares",),
+    "cpus": ("CPUs",),
+    "memoryReservation": ("memory reservation",),
+    "mounts": ("mounts",),
+    "networksAdvanced": ("networks",),
+    "ports": ("published ports",),
+    "privileged": ("privileged",),
+    "readOnly": ("root file system",),
+    "restart": ("restart policy",),
+    "securityOpts": ("new privileges",),
+    "stopTimeout": ("stop timeout",),
+    "ulimits": ("open files", "processes"),
+    "user": ("user",),
+    "volumes": ("mounts",),
+}
+"""The settings that follow from each input of Pulumi's Docker provider."""
+
+
+def transformed_settings(inventory: Inventory) -> set[str]:
+    """The settings that a transform of the Pulumi program decides, and not the spec."""
+    return {setting for name in inventory.transformed for setting in SET_BY_INPUT.get(name, ())}
 
 
 def declared_container(inventory: Inventory, node: NodeEntry) -> dict[str, str]:

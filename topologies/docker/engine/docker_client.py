@@ -195,11 +195,11 @@ class _Connection(docker.APIClient):
             changes["restart_policy"] = self.inspect_container(container)["HostConfig"]["RestartPolicy"]
         return super().update_container(container, *arguments, **changes)
 
-    def limit_cpus(self, container: str, cpus: float) -> None:
-        """`docker update --cpus`, which docker-py lacks."""
+    def update_limits(self, container: str, limits: Mapping[str, Any]) -> None:
+        """`docker update` with the fields of the API. docker-py lacks some, such as those of `--cpus` and `--pids-limit`."""
         api: Any = self
         policy = self.inspect_container(container)["HostConfig"]["RestartPolicy"]
-        changes = {"NanoCpus": round(cpus * 10**9), "RestartPolicy": policy}
+        changes = {**limits, "RestartPolicy": policy}
         api._raise_for_status(api._post_json(api._url("/containers/{0}/update", container), data=changes))
 
     def remove_network(self, net_id: Any) -> None:

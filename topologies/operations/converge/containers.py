@@ -5,7 +5,8 @@ from typing import Any
 
 from docker.errors import APIError
 
-from topologies.docker.containers.container_comparison import declared_container, live_container
+from topologies.docker.containers.container_comparison import declared_container, live_container, transformed_settings
+from topologies.docker.containers.foreign_limits import foreign_limits
 from topologies.docker.containers.node_containers import Containers
 from topologies.docker.containers.revival import Attachment, networks_of, revive
 from topologies.docker.engine.stack_engines import StackEngines
@@ -43,24 +44,31 @@ def revive_nodes(inventory: Inventory, report: Report) -> None:
 
 
 def restore_container_settings(inventory: Inventory, report: Report) -> None:
-    """Set back memory and CPU limits, restart policies and further networks.
+    """Set back what `docker update` changes, and leave further networks. What a transform has set stays.
 
     Call it when the servers have their declared maxmemory: with a lower limit the kernel would kill one that holds more.
     """
+    transformed = transformed_settings(inventory)
     for node, api, found in _own_containers(inventory):
         declared, live = declared_container(inventory, node), live_container(found)
+        differing = {setting for setting, wanted in declared.items() if live[setting] != wanted} - transformed
         try:
-            if live["memory"] != declared["memory"]:
-                limit = int(declared["memory"].removesuffix(" MB")) * MIB
-                api.update_container(found["Id"], mem_limit=limit, memswap_limit=limit)
+            for limit in foreign_limits(api, found, has_cpu_limit="CPUs" in declared):
+                if limit.name not in transformed:
+                    api.update_limits(found["Id"], limit.lifting)
+                    report(f"{node.name} is rid of a limit that is not declared ({limit.name}: {limit.value})")
+            if "memory" in differing:
+                limit_bytes = int(declared["memory"].removesuffix(" MB")) * MIB
+                api.update_container(found["Id"], mem_limit=limit_bytes, memswap_limit=limit_bytes)
                 report(f"{node.name} has its memory limit of {declared['memory']} again")
-            if live["CPUs"] != declared.get("CPUs", live["CPUs"]):
-                api.limit_cpus(found["Id"], float(declared["CPUs"]))
+            if "CPUs" in differing:
+                api.update_limits(found["Id"], {"NanoCpus": round(float(declared["CPUs"]) * 10**9)})
                 report(f"{node.name} has its limit of {declared['CPUs']} CPUs again")
-            if live["restart policy"] != declared["restart policy"]:
+            if "restart policy" in differing:
                 api.update_container(found["Id"], restart_policy={"Name": declared["restart policy"]})
                 report(f"{node.name} has its restart policy {declared['restart policy']} again")
-            for network in sorted(networks_of(found).keys() - {inventory.network.name}):
+            further_networks = networks_of(found).keys() - {inventory.network.name} if "networks" in differing else ()
+            for network in sorted(further_networks):
                 api.disconnect_container_from_network(found["Id"], network)
                 report(f"{node.name} left the network {network}, which is not declared")
         except APIError as error:
