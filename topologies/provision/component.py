@@ -16,7 +16,8 @@ import pulumi_docker as docker
 from topologies.errors import InvalidInput
 from topologies.plan.nodes import Plan
 from topologies.provision.preflight.survey import Instance
-from topologies.provision.program import as_pulumi_errors, prepare_spec, require_this_engine
+from topologies.provision.program import prepare_spec, require_this_engine
+from topologies.provision.pulumi_errors import as_pulumi_errors
 from topologies.provision.resources.as_deployed import spec_as_deployed
 from topologies.provision.resources.continuity import with_continuity
 from topologies.provision.resources.own_passwords import Arguments, own_password_inputs

@@ -5,12 +5,11 @@ import atexit
 import dataclasses
 import gc
 import os
-from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Collection, Mapping
+from functools import partial
 from typing import Any
 
 import pulumi
-from docker.errors import DockerException
 
 from topologies.docker.engine.agent_engine import this_engine
 from topologies.docker.engine.docker_cli import require_no_other_context
@@ -19,16 +18,17 @@ from topologies.docker.engine.docker_context import is_same_address
 from topologies.docker.network.direct_addresses import require_route_from_container
 from topologies.docker.volumes.data_volumes import create_data_volume
 from topologies.docker.volumes.host_folders import require_shared_folder
-from topologies.errors import InvalidInput, ToolkitError, Unreachable
+from topologies.errors import InvalidInput, Unreachable
 from topologies.plan.memory import too_much_for
 from topologies.plan.nodes import CLIENT_IMAGE, Plan
 from topologies.plan.shape import shape
 from topologies.provision.directions import directions
 from topologies.provision.preflight.existing_nodes import present_endpoints
 from topologies.provision.preflight.imported_nodes import RecordedObjects, unknown_containers
-from topologies.provision.preflight.server_checks import check_with_servers
+from topologies.provision.preflight.server_checks import check_with_servers, require_fitting_data
 from topologies.provision.preflight.survey import Clients, Instance, read_hosts, survey
 from topologies.provision.preflight.update import Update, refusals, refuse
+from topologies.provision.pulumi_errors import as_pulumi_errors
 from topologies.provision.resources.as_deployed import receivers_as_deployed, spec_as_deployed
 from topologies.provision.resources.continuity import begin_generation, with_continuity
 from topologies.provision.resources.own_passwords import own_password_inputs
@@ -48,7 +48,7 @@ from topologies.stack.inventory import Inventory
 from topologies.stack.kept import CONVERGENCE_TYPE, stack_of
 from topologies.stack.lock import UPDATE, Locks
 from topologies.stack.other_state import of_former_name
-from topologies.stack.pulumi_cli.failure_log import as_failure, is_run_by_a_command, record
+from topologies.stack.pulumi_cli.failure_log import is_run_by_a_command
 from topologies.stack.pulumi_cli.virtualenv import require_virtualenv
 from topologies.stack.spec_project import PREVIEW_VARIABLE, SpecProject
 from topologies.stack.stack_config import OWNER_KEY, PROJECT
@@ -85,23 +85,6 @@ async def _begin_registrations() -> None:
     Otherwise it rescans all pending values whenever one resolves: ten seconds of CPU time with a hundred nodes.
     """
     await asyncio.sleep(0)
-
-
-@contextmanager
-def as_pulumi_errors() -> Iterator[None]:
-    """Record errors in the failure log. Those that the user can fix become pulumi.RunError, which prints no traceback."""
-    try:
-        yield
-    except (ToolkitError, DockerException, OSError) as error:
-        if isinstance(error, ToolkitError):
-            failure = as_failure(error)
-        else:
-            failure = Unreachable(f"the Docker engine at {address_of()} failed: {error}; run the same command again")
-        record(failure)
-        raise pulumi.RunError(str(failure)) from None
-    except Exception as error:
-        record(as_failure(error))
-        raise
 
 
 def prepare(stack: str, settings: dict[str, str]) -> TopologyArgs:
@@ -144,7 +127,23 @@ def prepare_spec(spec: Spec, instance: Instance, is_deployed: bool = False) -> T
     _prepare_folders(update.plan, clients, is_deployed)
 
     receivers = receivers_as_deployed(stack) if is_deployed and spec.monitoring else None
-    return dataclasses.replace(topology_args(update), generation=generation, rotations=rotations, receivers=receivers)
+    return dataclasses.replace(
+        topology_args(update),
+        generation=generation,
+        rotations=rotations,
+        receivers=receivers,
+        deployed=instance.resources,
+        check_replacement=partial(_check_replacement, update, instance, clients),
+    )
+
+
+def _check_replacement(update: Update, instance: Instance, clients: Clients, containers: Collection[str]) -> None:
+    """Repeat the checks that depend on which nodes are replaced, after a transform has added `containers` to those."""
+    update = update.also_replacing(containers)
+    refuse(instance.stack, *refusals(update))
+    _check_unknown_containers(update, instance.recorded)
+    require_fitting_data(update, clients)
+    pulumi.log.info(_describe_replacement(update, " for a transform"))
 
 
 def topology_args(update: Update) -> TopologyArgs:
@@ -232,14 +231,23 @@ def require_this_engine(address: str | None, source: str) -> None:
 def _announce_replacements(update: Update) -> None:
     plan = update.plan
     if update.replaced:
-        names = {node.container: node.name for node in plan.nodes}
-        listed = ", ".join(names[container] for container in update.replacement_order if container in update.replaced)
-        pulumi.log.info(f"{listed} are replaced one after the other, in this order, each when all others are in sync")
+        pulumi.log.info(_describe_replacement(update))
     for name, host in update.moved_from.items():
         pulumi.log.info(f"{name} moves from host {host} to {plan.host_of(name)} when all others are in sync")
     if temporary := update.shape_change.temporary:
         listed = ", ".join(node.name for node in temporary)
         pulumi.log.info(f"{listed} are temporary replicas of an interrupted replacement; they are removed at the end")
+
+
+def _describe_replacement(update: Update, reason: str = "") -> str:
+    names = {node.container: node.name for node in update.plan.nodes}
+    replaced = [names[container] for container in update.replacement_order if container in update.replaced]
+    if len(replaced) == 1:
+        return f"stack {update.plan.stack}: {replaced[0]} is replaced{reason}"
+    return (
+        f"stack {update.plan.stack}: {', '.join(replaced)} are replaced{reason} one after the other, in this order, each when "
+        "all others are in sync"
+    )
 
 
 def _prepare_folders(plan: Plan, clients: Clients, is_deployed: bool) -> None:

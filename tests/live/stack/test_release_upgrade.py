@@ -5,6 +5,7 @@ import secrets
 import sys
 import time
 from collections.abc import Callable, Collection, Iterable
+from contextlib import contextmanager
 from itertools import product
 from pathlib import Path
 from typing import Any
@@ -45,6 +46,21 @@ from topologies import Replication
 cache = Replication("cache", replicas=1, **{ARCHIVED})
 pulumi.export("inventory", cache.inventory)
 pulumi.export("credentials", cache.credentials)
+"""
+TRANSFORMED = """
+import pulumi
+from topologies import Standalone
+
+def transform(args):
+    if args.type_ == "docker:index/container:Container" and "node" in args.name:
+        more = {
+            "envs": [pulumi.Output.secret("TEAM=shop")],
+            "logOpts": {"max-size": "50m", "tag": "cache"},
+            "labels": [*args.props["labels"], {"label": "team", "value": "shop"}],
+        }
+        return pulumi.ResourceTransformResult({**args.props, **more}, args.opts)
+
+Standalone("cache", pulumi.ResourceOptions(transforms=[transform]), memory={"maxmemory": "64mb"})
 """
 ARCHIVE_SECONDS = 120
 
@@ -202,14 +218,15 @@ def test_a_checkout_s_stack_backup_and_archive(release: Path, tmp_path: Path, py
         assert_upgrade_keeps_everything(stack.access(), old, new, switch=lambda: None)
 
 
-@pytest.mark.parametrize("version", cases(WITH_ARCHIVES, in_suite=["0.2"]))
-def test_a_component_s_stack_backup_and_archive(release: Path, tmp_path: Path) -> None:
+@contextmanager
+def program_of(release, tmp_path, code):
+    """A program that a release has deployed, the name of its stack, and a function that switches it to this release."""
     venv, env = tmp_path / "shop" / ".venv", own_backend(tmp_path)
     program = Program(venv.parent, f"t{secrets.token_hex(2)}", env | {"PATH": f"{venv}/bin:{env['PATH']}"})
     stack = f"shop-{program.stack}-cache"
     program.folder.mkdir()
     (program.folder / "Pulumi.yaml").write_text("name: shop\nruntime: {name: python, options: {virtualenv: .venv}}\n")
-    (program.folder / "__main__.py").write_text(PROGRAM)
+    (program.folder / "__main__.py").write_text(code)
     venv.symlink_to(release / ".venv")
 
     def switch() -> None:
@@ -219,6 +236,25 @@ def test_a_component_s_stack_backup_and_archive(release: Path, tmp_path: Path) -
     program.init()
     with removed_at_the_end([program], stack):
         program.up()
+        yield program, stack, switch
+
+
+@pytest.mark.parametrize("version", cases(["0.7", "0.8"], in_suite=["0.7"]))
+def test_a_transform_that_has_arrived_replaces_nothing_until_it_is_removed(release, tmp_path):
+    with program_of(release, tmp_path, TRANSFORMED) as (program, stack, switch):
+        before = objects(stack)
+        assert "TEAM=shop" in engine().containers.get(f"redis-{stack}-node-1").attrs["Config"]["Env"]
+        switch()
+        program.up()
+        assert objects(stack) == before
+
+        (program.folder / "__main__.py").write_text(TRANSFORMED.replace("[transform]", "[]"))
+        assert "node-1 is replaced for a transform" in program.run("pulumi", "preview", "--non-interactive")
+
+
+@pytest.mark.parametrize("version", cases(WITH_ARCHIVES, in_suite=["0.2"]))
+def test_a_component_s_stack_backup_and_archive(release: Path, tmp_path: Path) -> None:
+    with program_of(release, tmp_path, PROGRAM) as (program, stack, switch):
         access = parse_access(json.loads(program.run("pulumi", "stack", "output", "--json", "--show-secrets")), stack)
         old, new = (command_of(root, program, "--project", str(program.folder)) for root in (release, ROOT))
         assert_upgrade_keeps_everything(access, old, new, switch)

@@ -7,6 +7,8 @@ digests, so it does not depend on how an engine or Pulumi's provider reads a set
 import dataclasses
 import hashlib
 import json
+from collections.abc import Mapping
+from typing import Any
 
 from topologies.docker.containers.container_description import ContainerDescription
 from topologies.docker.containers.earlier_containers import was_created_from
@@ -36,6 +38,17 @@ def revision(description: ContainerDescription) -> str:
     return hashlib.sha256(json.dumps(with_floats, sort_keys=True).encode()).hexdigest()[:16]
 
 
+def with_transforms(revision: str, digest: str) -> str:
+    """The value of the label. `digest` stands for what the transforms of a Pulumi program change, and is empty without any."""
+    return f"{revision}+{digest}" if digest else revision
+
+
+def transforms_in(inspection: Mapping[str, Any] | None) -> str:
+    """The digest of the transforms with which a container was created."""
+    labels = inspection["Config"]["Labels"] if inspection else {}
+    return str(labels.get(REVISION_LABEL, "")).partition("+")[2]
+
+
 def is_outdated(description: ContainerDescription, host: EngineState) -> bool:
     """Whether the container exists on this Docker host, and only a new one can match the description."""
     inspection = host.inspections.get(description.name or "")
@@ -46,4 +59,4 @@ def is_outdated(description: ContainerDescription, host: EngineState) -> bool:
     recorded: str | None = inspection["Config"]["Labels"].get(REVISION_LABEL)
     if recorded is None:
         return not was_created_from(description, inspection)
-    return recorded != revision(description)
+    return recorded.partition("+")[0] != revision(description)

@@ -29,7 +29,7 @@ def check_with_servers(update: Update, clients: Clients) -> None:
         require_source(plan.stack, plan.spec)
     _require_own_volumes(update)
     if update.affects_data or update.has_kept_data or update.lowers_memory:
-        _require_fitting_data(update, clients, client)
+        require_fitting_data(update, clients)
     needs_trial = update.replaced or parameter_trial.is_due(plan, update.existing)
     if needs_trial and (refusal := parameter_trial.refusal(client, plan)):
         refuse(plan.stack, refusal)
@@ -63,12 +63,13 @@ def _require_own_volumes(update: Update) -> None:
         refuse(plan.stack, advised(reason, save, Remedy.UP_WITH_LOSS(plan.stack, when="to update all the same")))
 
 
-def _require_fitting_data(update: Update, clients: Clients, client: docker.DockerClient) -> None:
+def require_fitting_data(update: Update, clients: Clients) -> None:
     """Raises PlanRefused when the plan would cost data: in the memory of running nodes, or on the volumes of all others."""
     from topologies.provision.preflight import stored_data  # noqa: PLC0415
     from topologies.provision.preflight.change_preview import data_refusal, unseen_nodes  # noqa: PLC0415
 
     plan = update.plan
+    client = _client_with_passwords(update, clients)
     if refusal := data_refusal(client, update.existing, plan, update.replaced):
         refuse(plan.stack, refusal)
     unseen = unseen_nodes(client, update.existing, plan)

@@ -2,7 +2,7 @@
 
 import dataclasses
 import math
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from functools import cached_property
 
 from topologies.docker.engine.engine_state import EngineState, FoundContainer, joined
@@ -68,6 +68,10 @@ class Update:
     def replaced(self) -> frozenset[str]:
         """The containers of the nodes that are replaced on their hosts."""
         return outdated_nodes(self.plan, self.hosts)
+
+    def also_replacing(self, containers: Collection[str]) -> "Update":
+        hosts = tuple(dataclasses.replace(host, edited=host.edited.union(containers)) for host in self.hosts)
+        return dataclasses.replace(self, hosts=hosts)
 
     @property
     def affects_data(self) -> bool:

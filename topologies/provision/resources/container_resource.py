@@ -1,6 +1,7 @@
 """Turns a container description into a Pulumi resource."""
 
 from collections.abc import Mapping
+from functools import partial
 from typing import Any
 
 import pulumi
@@ -14,15 +15,13 @@ from topologies.docker.containers.container import (
     ContainerDescription,
     HealthCheck,
 )
-from topologies.docker.containers.revision import REVISION_LABEL, is_outdated, revision
+from topologies.docker.containers.revision import REVISION_LABEL, is_outdated, revision, with_transforms
 from topologies.docker.containers.revival import networks_of
 from topologies.docker.engine.engine_state import EngineState
 from topologies.plan.nodes import LABEL_PREFIX
 from topologies.provision.resources.docker_hosts import label_args
-from topologies.provision.resources.ignored_inputs import all_inputs
-
-UPDATED_INPUTS = ("memory", "memory_swap", "cpu_shares", "restart", "must_run")
-"""The provider applies these to an existing container."""
+from topologies.provision.resources.ignored_inputs import replacing_inputs
+from topologies.provision.resources.transforms import DeclaredContainer, Transforms
 
 
 def container_resource(
@@ -34,12 +33,28 @@ def container_resource(
 ) -> docker.Container:
     """Declare a running container. `outputs` replace the volume and network names, which creates the dependencies.
 
-    The provider can replace it only if `host` shows that it cannot stay. It then must, because the image or the revision differs.
-    The provider cannot limit `pids`, and removes anonymous volumes with their container.
+    The provider can replace it only if `host` shows that it cannot stay, or a transform changes it (`transforms.py`). It then
+    must, because the image or the revision differs. The provider cannot limit `pids`, and removes anonymous volumes with their
+    container.
     """
     if description.device_rules or description.oom_score or description.auto_remove or description.open_stdin:
         raise ValueError(f"the Pulumi resource {name} cannot have device_rules, oom_score, auto_remove or open_stdin")
 
+    image_id, own_revision = host.images[description.image], revision(description)
+    stays = _stays(description, host)
+    declared = DeclaredContainer(
+        inputs=partial(_inputs, description, image_id, own_revision, {}),
+        staying=host.inspections[description.name or ""] if stays else None,
+    )
+    revision_label = Transforms.of(opts.parent).add(name, declared).apply(partial(with_transforms, own_revision))
+    # The new container has the name and address of the old one.
+    replacing = pulumi.ResourceOptions(ignore_changes=replacing_inputs() if stays else [], delete_before_replace=True)
+    return docker.Container(name, opts=opts.merge(replacing), **_inputs(description, image_id, revision_label, outputs))
+
+
+def _inputs(
+    description: ContainerDescription, image_id: str, revision_label: pulumi.Input[str], outputs: Mapping[str, pulumi.Input[str]]
+) -> dict[str, Any]:
     def resolved(text: str) -> pulumi.Input[str]:
         return outputs.get(text, text)
 
@@ -54,21 +69,17 @@ def container_resource(
             selinux_relabel="z" if path else None,
         )
 
-    ignored = all_inputs(docker.ContainerArgs, but=UPDATED_INPUTS) if _stays(description, host) else []
-    # The new container has the name and address of the old one.
-    replacing = pulumi.ResourceOptions(ignore_changes=ignored, delete_before_replace=True)
     network = docker.ContainerNetworksAdvancedArgs(
         name=resolved(description.network), ipv4_address=description.address, aliases=list(description.aliases) or None
     )
-    return docker.Container(
-        name,
+    arguments = docker.ContainerArgs(
         name=description.name,
         hostname=description.hostname,
-        image=host.images[description.image],
+        image=image_id,
         entrypoints=list(description.command[:1]),
         command=list(description.command[1:]),
         envs=[f"{key}={value}" for key, value in description.environment.items()] or None,
-        labels=label_args({**description.labels, REVISION_LABEL: revision(description)}),
+        labels=label_args({**description.labels, REVISION_LABEL: revision_label}),
         user=description.user,
         init=True,
         read_only=not description.writable_image,
@@ -94,12 +105,12 @@ def container_resource(
         stop_timeout=description.stop_seconds,
         destroy_grace_seconds=description.stop_seconds,
         log_driver="json-file",
-        log_opts=LOG_OPTIONS,
+        log_opts=dict(LOG_OPTIONS),
         healthcheck=_health_check(description.health) if description.health else None,
         must_run=True,
         wait=False,
-        opts=opts.merge(replacing),
     )
+    return vars(arguments)
 
 
 def _stays(description: ContainerDescription, host: EngineState) -> bool:

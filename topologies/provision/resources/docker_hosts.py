@@ -15,8 +15,8 @@ from topologies.stack.pulumi_cli.workspace import EMPTY_VARIABLE
 from topologies.util.ssh.destination import parse_address, read_config, ssh_options
 
 
-def label_args(labels: Mapping[str, str]) -> list[docker.ContainerLabelArgs]:
-    return [docker.ContainerLabelArgs(label=name, value=value) for name, value in sorted(labels.items())]
+def label_args(labels: Mapping[str, pulumi.Input[str]]) -> list[docker.ContainerLabelArgs]:
+    return [docker.ContainerLabelArgs(label=name, value=labels[name]) for name in sorted(labels)]
 
 
 async def delayed(earlier: Sequence[pulumi.Resource], value: str) -> str:

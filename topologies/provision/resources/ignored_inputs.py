@@ -7,6 +7,11 @@ The provider compares inputs with what it reads back, and replaces an object eve
 import inspect
 from collections.abc import Collection
 
+import pulumi_docker as docker
+
+UPDATED_INPUTS = ("memory", "memory_swap", "cpu_shares", "restart", "must_run")
+"""The provider applies these to an existing container."""
+
 
 def all_inputs(arguments: type, but: Collection[str] = ()) -> list[str]:
     """The names for `ignore_changes` of all inputs that the installed provider has in a class such as `docker.VolumeArgs`.
@@ -14,3 +19,8 @@ def all_inputs(arguments: type, but: Collection[str] = ()) -> list[str]:
     The wildcard "*" does not work: the provider gets it too, and knows only names.
     """
     return [name for name in inspect.signature(arguments).parameters if name not in but]
+
+
+def replacing_inputs() -> list[str]:
+    """The inputs that only a new container can have."""
+    return all_inputs(docker.ContainerArgs, but=UPDATED_INPUTS)

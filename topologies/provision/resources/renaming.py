@@ -14,7 +14,7 @@ from typing import Any
 import pulumi
 
 from topologies.errors import InvalidInput
-from topologies.provision.program import as_pulumi_errors
+from topologies.provision.pulumi_errors import as_pulumi_errors
 from topologies.remedies import Message, Remedy, advised
 from topologies.stack.kept import CONVERGENCE_TYPE, CREDENTIALS_TYPE
 from topologies.stack.state_resources import Resource

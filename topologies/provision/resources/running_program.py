@@ -5,12 +5,19 @@ import os
 from pathlib import Path
 
 import pulumi
+from pulumi.runtime.mocks import MockMonitor
+from pulumi.runtime.settings import get_monitor
 
 from topologies.stack.pulumi_cli.failures import NoPassphrase, NoStack
 from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.stack.pulumi_cli.workspace import Workspace
 from topologies.stack.spec_project import PREVIEW_VARIABLE
 from topologies.stack.state_resources import Resource, State, resources_in
+
+
+def is_mocked() -> bool:
+    """Whether a test runs the program, with `pulumi.runtime.set_mocks`."""
+    return isinstance(get_monitor(), MockMonitor)
 
 
 def running_home() -> PulumiStack:

@@ -5,7 +5,7 @@ the classes for programs.
 """
 
 import sys
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import partial
@@ -36,6 +36,7 @@ from topologies.provision.resources.node_resources import data_volume, node_cont
 from topologies.provision.resources.own_passwords import announce_grace
 from topologies.provision.resources.primary import published_primary
 from topologies.provision.resources.topology_args import TopologyArgs
+from topologies.provision.resources.transforms import Outcome, Transforms
 from topologies.security.acl_rules import user_names
 from topologies.security.password_generations import with_server_hashes
 from topologies.servers.tls_handshake import fingerprint
@@ -60,7 +61,7 @@ class Credentials(Resource, module="redis", name="Credentials"):
     def __init__(
         self,
         name: str,
-        stack: str,
+        stack: pulumi.Input[str],
         users: Sequence[str],
         rotation: Mapping[str, Any],
         inputs: Mapping[str, Any],
@@ -153,7 +154,8 @@ class Topology(pulumi.ComponentResource):
     def __init__(self, name: str, args: TopologyArgs, opts: pulumi.ResourceOptions | None = None) -> None:
         super().__init__(COMPONENT_TYPE, name, None, opts)
         plan = args.plan
-        base = _foundation(args, self)
+        self._transforms = Transforms(self, args)
+        base = _foundation(args, self._transforms.outcome, self)
         containers = _nodes(args, base, self)
         endpoints = endpoint_containers(plan, base.hosts, base.network, base.configurations, self)
         convergence = _convergence(args, base, [*containers, *endpoints], self)
@@ -162,7 +164,9 @@ class Topology(pulumi.ComponentResource):
         primary = published_primary(plan, base.stack, containers, convergence, self)
         passwords = base.credentials.passwords
         found = pulumi.Output.all(convergence.version, base.ca, base.fingerprints, base.credentials.logins, primary)
-        self.inventory = found.apply(lambda known: outputs.inventory(plan, args.image_id, *known))
+        self.inventory = _with_transformed(
+            found.apply(lambda known: outputs.inventory(plan, args.image_id, *known)), base.transforms
+        )
         last = _restoration(plan, self.inventory, passwords, convergence, self) or convergence
         if plan.spec.monitoring is not None:
             from topologies.provision.resources.monitoring import watch  # noqa: PLC0415 - slow, and not every stack is monitored
@@ -195,11 +199,12 @@ class _Foundation:
     configurations: Sequence[pulumi.Resource]
     declared: pulumi.Output[dict[str, Any]]
     stack: pulumi.Output[dict[str, Any]]
+    transforms: pulumi.Output[Outcome]
 
 
-def _foundation(args: TopologyArgs, parent: pulumi.Resource) -> _Foundation:
+def _foundation(args: TopologyArgs, transforms: pulumi.Output[Outcome], parent: pulumi.Resource) -> _Foundation:
     plan = args.plan
-    credentials = _credentials(args, parent)
+    credentials = _credentials(args, transforms, parent)
     passwords, logins = credentials.passwords, credentials.logins
     hosts = host_resources(plan, args.hosts, credentials, parent)
     network = stack_network(plan, args.hosts, credentials, parent)
@@ -214,6 +219,7 @@ def _foundation(args: TopologyArgs, parent: pulumi.Resource) -> _Foundation:
     )
     of_agent, beside_nodes = _agent_files(plan, passwords, ca)
     declared = pulumi.Output.all(ca, shown, logins).apply(lambda known: outputs.inventory(plan, "", "", *known))
+    declared = _with_transformed(declared, transforms)
     of_spreaders = declared.apply(partial(_spreader_files, plan))
     all_files = pulumi.Output.all(files, beside_nodes, of_spreaders).apply(lambda known: known[0] | known[1] | known[2])
     # The carrier's labels record this update's target for the next one, so a refused update must not replace it.
@@ -226,8 +232,19 @@ def _foundation(args: TopologyArgs, parent: pulumi.Resource) -> _Foundation:
     # Once for all gates: `Output.all` makes an output of every single value in it.
     stack = pulumi.Output.all(inventory=declared, credentials=passwords, surge=_surge(plan), image=plan.image)
     return _Foundation(
-        credentials, hosts, network, ca, shown, files, of_agent, configurations, declared, pulumi.Output.secret(stack)
+        credentials, hosts, network, ca, shown, files, of_agent, configurations, declared, pulumi.Output.secret(stack), transforms
     )
+
+
+def _with_transformed(
+    inventory: pulumi.Output[dict[str, Any]], transforms: pulumi.Output[Outcome]
+) -> pulumi.Output[dict[str, Any]]:
+    """Add the field `transformed`, so that what a transform sets does not count as drift."""
+
+    def add(outcome: Outcome) -> pulumi.Output[dict[str, Any]]:
+        return inventory.apply(lambda known: {**known, "transformed": list(outcome.inputs)}) if outcome.inputs else inventory
+
+    return transforms.apply(add)
 
 
 def _surge(plan: Plan) -> list[dict[str, Any]]:
@@ -242,7 +259,7 @@ def _nodes(args: TopologyArgs, base: _Foundation, parent: pulumi.Resource) -> li
     nodes = sorted(reachable, key=lambda node: positions.get(node.container, 0))
     volumes = {node.name: data_volume(plan, node, parent, hosts[node.docker_host].provider) for node in nodes}
     before_nodes = [*base.configurations, *_closing(args, volumes, parent)]
-    at_gates = _at_gates(args, nodes, base.stack)
+    at_gates = base.transforms.apply(lambda outcome: _at_gates(args, nodes, base.stack, outcome.outdated))
     created: dict[str, docker.Container] = {}
     missing: list[docker.Container] = []
     previous: list[docker.Container] = []
@@ -251,7 +268,7 @@ def _nodes(args: TopologyArgs, base: _Foundation, parent: pulumi.Resource) -> li
         gate = Gate(
             plan.resource_name(f"{node.name}-gate"),
             node.name,
-            at_gates[node.name],
+            {"container": node.container, **_inputs_of(node, at_gates)},
             # A gate may start temporary replicas, which need their files.
             [*base.configurations, *missing, *previous] if exists else [],
             pulumi.ResourceOptions(parent=parent, depends_on=[base.credentials]),
@@ -313,11 +330,11 @@ def _restoration(
     return Restoration(plan.resource_name("restoration"), props, pulumi.ResourceOptions(parent=parent, depends_on=[convergence]))
 
 
-def _credentials(args: TopologyArgs, parent: pulumi.Resource) -> Credentials:
+def _credentials(args: TopologyArgs, transforms: pulumi.Output[Outcome], parent: pulumi.Resource) -> Credentials:
     plan = args.plan
     credentials = Credentials(
         plan.resource_name("credentials"),
-        plan.stack,
+        transforms.apply(lambda _outcome: plan.stack),  # a transform that is refused changes nothing
         user_names(plan.spec),
         args.rotations.for_passwords,
         {
@@ -339,14 +356,14 @@ def _credentials(args: TopologyArgs, parent: pulumi.Resource) -> Credentials:
 
 
 def _at_gates(
-    args: TopologyArgs, nodes: Sequence[PlannedNode], stack: pulumi.Output[dict[str, Any]]
+    args: TopologyArgs, nodes: Sequence[PlannedNode], stack: pulumi.Output[dict[str, Any]], transformed: Collection[str]
 ) -> dict[str, dict[str, Any]]:
     """The inputs of each node's gate, see `GateProvider`. All gates see the same stack, unless hosts or ports change."""
     inputs: dict[str, dict[str, Any]] = {}
     first_due: str | None = None
     for number, node in enumerate(nodes, start=1):
-        is_due = args.is_replaced(node)
-        inputs[node.name] = {"container": node.container, "is_due": is_due}
+        is_due = args.is_replaced(node) or args.plan.resource_name(node.name) in transformed
+        inputs[node.name] = {"is_due": is_due}
         if not is_due:
             continue
         if first_due is None or args.current_addresses:
@@ -355,6 +372,15 @@ def _at_gates(
         else:
             inputs[node.name]["stack_of"] = first_due
     return inputs
+
+
+def _inputs_of(node: PlannedNode, at_gates: pulumi.Output[dict[str, dict[str, Any]]]) -> dict[str, pulumi.Output[Any]]:
+    """Pulumi omits an input whose value is None."""
+
+    def input_named(name: str) -> pulumi.Output[Any]:
+        return at_gates.apply(lambda gates: gates[node.name].get(name))
+
+    return {name: input_named(name) for name in ("is_due", "stack", "stack_of")}
 
 
 def _closing(args: TopologyArgs, volumes: Mapping[str, docker.Volume], parent: pulumi.Resource) -> list[pulumi.Resource]:

@@ -1,7 +1,7 @@
 """What the resources of a stack are declared from: its plan, and facts about what exists already."""
 
 import json
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -17,6 +17,7 @@ from topologies.security.rotation_phases import NO_ROTATIONS, Rotations
 from topologies.spec.fields.monitoring import MonitoringSettings
 from topologies.stack.deployed_settings import Deployed
 from topologies.stack.inventory import NodeEntry
+from topologies.stack.state_resources import Resource
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -43,6 +44,10 @@ class TopologyArgs:
     has_volumes: bool = False
     has_kept_data: bool = False
     """A data volume is known to have been used."""
+    deployed: Sequence[Resource] = field(default=(), repr=False)
+    """The resources in Pulumi's state."""
+    check_replacement: Callable[[Collection[str]], None] = lambda _containers: None
+    """Raises ToolkitError if these nodes cannot be replaced, although the spec leaves them alone."""
 
     generation: str = ""
     """That of this update, see `stack/generation.py`."""
