@@ -30,6 +30,7 @@ def engine(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setattr(survey, "with_unused_volumes", lambda _client, state, _plan: state)
     monkeypatch.setenv("PULUMI_BACKEND_URL", f"file://{tmp_path}")
     monkeypatch.setattr(component, "deployed_resources", list)
+    monkeypatch.setattr(component, "is_mocked", lambda: False)
     component._runs.clear()
 
 

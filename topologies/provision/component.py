@@ -1,10 +1,8 @@
 """Redis topologies as components for any Pulumi program. Their arguments are the fields of a spec, see docs/guide/spec.md."""
 
-import copy
 import hashlib
 import re
-from collections.abc import Collection, Iterable, Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 from functools import partial
 from typing import Any, Unpack
@@ -19,12 +17,15 @@ from topologies.provision.preflight.survey import Instance
 from topologies.provision.program import prepare_spec, require_this_engine
 from topologies.provision.pulumi_errors import as_pulumi_errors
 from topologies.provision.resources.as_deployed import spec_as_deployed
+from topologies.provision.resources.component_options import limiting_inheritance, require_supported
 from topologies.provision.resources.continuity import with_continuity
+from topologies.provision.resources.mocked import mocked_args, with_mocked_outputs
 from topologies.provision.resources.own_passwords import Arguments, own_password_inputs
 from topologies.provision.resources.owner import lasting_owner
 from topologies.provision.resources.renaming import DeployedComponent, deployed_components, unless_replacing, with_former_urn
-from topologies.provision.resources.running_program import deployed_resources, running_settings
+from topologies.provision.resources.running_program import deployed_resources, is_mocked, running_settings
 from topologies.provision.resources.topology import Topology
+from topologies.provision.resources.topology_args import TopologyArgs
 from topologies.spec.arguments import (
     ClusterTopologyArgs,
     PasswordSourceArgs,
@@ -32,11 +33,11 @@ from topologies.spec.arguments import (
     SentinelTopologyArgs,
     StandaloneTopologyArgs,
 )
+from topologies.spec.fields.stack import Spec
 from topologies.spec.load import spec_from_data
 from topologies.spec.overrides import describe_overrides
 from topologies.stack.consent import has_consent
 from topologies.stack.deployed_spec import describe_edits, edited_fields, own_changes
-from topologies.stack.kept import CONVERGENCE_TYPE
 from topologies.stack.program_project import overrides_key, parse_overrides, tell_spec
 from topologies.stack.stack_config import PROJECT
 
@@ -58,33 +59,44 @@ class _Declared(Topology):
     def __init__(
         self, topology: str, name: str, fields: Mapping[str, Any], passwords: Passwords, opts: pulumi.ResourceOptions | None
     ) -> None:
+        opts = opts or pulumi.ResourceOptions()
         with as_pulumi_errors():
-            project, pulumi_stack = pulumi.get_project(), pulumi.get_stack()
-            self.stack = stack_name(project, pulumi_stack, name)
+            require_supported(name, opts)
+            self.stack = stack_name(pulumi.get_project(), pulumi.get_stack(), name)
             sources, arguments = split_passwords(name, passwords)
             data = {"topology": topology, **plain(name, {**fields, "passwords": sources or None})}
             overrides = parse_overrides(running_settings(PROJECT).get(overrides_key(self.stack)), self.stack)
             spec = spec_from_data(data, f"{topology.capitalize()}({name!r})", self.stack, overrides)
-            tell_spec(self.stack, spec)
             if overrides:
                 pulumi.log.info(describe_overrides(self.stack, overrides))
-            deployed = spec_as_deployed(self.stack)
-            if deployed and (edits := edited_fields(deployed, spec)):
-                pulumi.log.warn(describe_edits(self.stack, edits))
-            own_passwords = own_password_inputs(self.stack, deployed or spec, arguments)
-            resources = deployed_resources()
             # Stacks that are created together must not take the same addresses.
             others = tuple(plan for stack, plan in _declared().items() if stack != self.stack)
-            with lasting_owner(self.stack, f"{pulumi.get_organization()}/{project}/{pulumi_stack}/{name}") as owner:
-                instance = Instance(self.stack, owner, f"{name}-", others, resources)
-                args = with_continuity(prepare_spec(deployed or spec, instance, is_deployed=deployed is not None))
+            if is_mocked():
+                args = mocked_args(spec, self.stack, f"{name}-", others)
+                opts = with_mocked_outputs(opts, args.plan, arguments)
+            else:
+                args = _prepare(self.stack, name, spec, arguments, others)
         _declared()[self.stack] = args.plan
-        opts = _keeping_data(self.stack, name, opts or pulumi.ResourceOptions(), deployed_components(resources))
-        with _protecting_data_alone(self, opts) as own_opts:
-            super().__init__(name, replace(args, passwords=own_passwords), own_opts)
-        provider = None if args.plan.spec.hosts else self.get_provider("docker:index/container:Container")
+        opts = _keeping_data(self.stack, name, opts, deployed_components(args.deployed))
+        with limiting_inheritance(self, opts) as own_opts:
+            super().__init__(name, args, own_opts)
+        provider = None if args.plan.spec.hosts or is_mocked() else self.get_provider("docker:index/container:Container")
         if isinstance(provider, docker.Provider):
             provider.host.apply(lambda address: require_engine_of_provider(address, name))
+
+
+def _prepare(stack: str, name: str, spec: Spec, passwords: Arguments, others: tuple[Plan, ...]) -> TopologyArgs:
+    """Plan the stack of a component to fit Pulumi's state and the Docker hosts. Raises ToolkitError."""
+    tell_spec(stack, spec)
+    deployed = spec_as_deployed(stack)
+    if deployed and (edits := edited_fields(deployed, spec)):
+        pulumi.log.warn(describe_edits(stack, edits))
+    own_passwords = own_password_inputs(stack, deployed or spec, passwords)
+    resources = deployed_resources()
+    with lasting_owner(stack, f"{pulumi.get_organization()}/{pulumi.get_project()}/{pulumi.get_stack()}/{name}") as owner:
+        instance = Instance(stack, owner, f"{name}-", others, resources)
+        args = with_continuity(prepare_spec(deployed or spec, instance, is_deployed=deployed is not None))
+    return replace(args, passwords=own_passwords)
 
 
 def _keeping_data(
@@ -110,28 +122,6 @@ def _undeclared(components: Iterable[str], declared: Collection[str]) -> dict[st
     """Those of the components whose stack is neither declared nor given up, by stack."""
     stacks = {stack_name(pulumi.get_project(), pulumi.get_stack(), component): component for component in components}
     return {stack: component for stack, component in stacks.items() if stack not in declared and not has_consent(stack)}
-
-
-@contextmanager
-def _protecting_data_alone(component: pulumi.Resource, opts: pulumi.ResourceOptions) -> Iterator[pulumi.ResourceOptions]:
-    """Yield options with which, of the children that are declared in this block, only the convergence inherits `protect`.
-
-    It is never replaced, and Pulumi must delete it before any node or volume. So the stack cannot be destroyed, while nodes can
-    still be replaced, moved and removed.
-    """
-    is_declaring = True
-
-    def unprotect(child: pulumi.ResourceTransformationArgs) -> pulumi.ResourceTransformationResult | None:
-        if not is_declaring or child.resource is component or child.type_ == CONVERGENCE_TYPE:
-            return None
-        unprotected = copy.copy(child.opts)
-        unprotected.protect = False
-        return pulumi.ResourceTransformationResult(child.props, unprotected)
-
-    own = copy.copy(opts)
-    own.transformations = [unprotect, *(own.transformations or ())]
-    yield own
-    is_declaring = False
 
 
 class Standalone(_Declared):

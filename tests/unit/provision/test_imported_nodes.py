@@ -70,3 +70,14 @@ def test_a_node_on_another_volume_is_named(host):
 def test_plain_pulumi_goes_on_only_if_it_need_not_touch_such_a_container(host, plan, entry, is_refused):
     with pytest.raises(PlanRefused, match=f"lacks the running containers {NODE},") if is_refused else nullcontext():
         program._check_unknown_containers(Update(plan=plan, hosts=(host,)), recorded(host, **entry))
+
+
+@pytest.mark.parametrize(
+    ("plan", "is_refused"),
+    [(PLAN, False), (plan_of("replication", replicas=1, labels={"team": "shop"}), True), (plan_of("standalone"), True)],
+    ids=["unchanged", "to be replaced", "to be removed"],
+)
+def test_a_node_that_an_earlier_release_has_retained_needs_an_unchanged_update_first(host, plan, is_refused):
+    resource = {"type": "docker:index/container:Container", "retainOnDelete": True, "outputs": {"name": NODE}}
+    with pytest.raises(PlanRefused, match=f"retain_on_delete for {NODE},") if is_refused else nullcontext():
+        program._check_retained_nodes(Update(plan=plan, hosts=(host,)), RecordedObjects.of([resource], "shop"))

@@ -81,7 +81,7 @@ def _entry_for(container: LiveContainer, state: State, stack: str, occupied: Col
     is_on_another_host = former["provider"] != provider and not former.get("pendingReplacement")
     if former["id"] in occupied or is_on_another_host:
         return None
-    entry = {name: value for name, value in former.items() if name != "pendingReplacement"}
+    entry = {name: value for name, value in former.items() if name not in ("pendingReplacement", "retainOnDelete")}
     outputs = {name: value for name, value in former["outputs"].items() if name != SHAPE_OF_OUTPUTS}
     labels = _marked_labels(container)
     return entry | {

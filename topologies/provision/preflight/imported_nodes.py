@@ -4,7 +4,7 @@ A tool that re-creates a container copies its labels. So the revision of such a 
 """
 
 import dataclasses
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import Any
 
 from topologies.docker.containers.container_comparison import SET_BACK, declared_container, live_container
@@ -23,20 +23,25 @@ NO_REASON_TO_REPLACE = ("state", "image", *SET_BACK)
 
 @dataclasses.dataclass(frozen=True)
 class RecordedObjects:
-    """What Pulumi's state has of a stack: the `names` and `ids` of containers and volumes, and the `imported` ids."""
+    """What Pulumi's state has of a stack: the `names` and `ids` of containers and volumes, and the `imported` ids.
+
+    Pulumi does not remove the `retained` ones. Up to release 0.8, containers inherited `retain_on_delete`.
+    """
 
     names: frozenset[str] = frozenset()
     ids: frozenset[str] = frozenset()
     imported: frozenset[str] = frozenset()
+    retained: frozenset[str] = frozenset()
 
     @classmethod
-    def of(cls, resources: Iterable[Resource], stack: str) -> "RecordedObjects":
+    def of(cls, resources: Collection[Resource], stack: str) -> "RecordedObjects":
         docker_objects = [resource.get("outputs") or {} for resource in resources if resource["type"] in RECORDED_TYPES]
         own = [found for found in docker_objects if stack_of(_labels(found)) == stack]
         return cls(
             names=frozenset(found["name"] for found in own),
             ids=frozenset(found["id"] for found in own),
             imported=frozenset(found["id"] for found in own if _labels(found).get(REVISION_LABEL) == IMPORTED),
+            retained=frozenset(resource["outputs"].get("name") for resource in resources if _is_retained(resource)),
         )
 
     def lacks(self, inspection: Mapping[str, Any]) -> bool:
@@ -46,6 +51,10 @@ class RecordedObjects:
 
     def is_from_outside(self, inspection: Mapping[str, Any]) -> bool:
         return self.lacks(inspection) or inspection["Id"] in self.imported
+
+
+def _is_retained(resource: Resource) -> bool:
+    return resource["type"] in RECORDED_TYPES and bool(resource.get("retainOnDelete"))
 
 
 def _labels(docker_object: Mapping[str, Any]) -> dict[str, str]:

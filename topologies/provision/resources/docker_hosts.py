@@ -10,6 +10,7 @@ from topologies.docker.engine.docker_client import SSH, address_of, is_local
 from topologies.docker.engine.engine_state import EngineState
 from topologies.plan.nodes import Plan
 from topologies.provision.resources.ignored_inputs import all_inputs
+from topologies.provision.resources.running_program import is_mocked
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.pulumi_cli.workspace import EMPTY_VARIABLE
 from topologies.util.ssh.destination import parse_address, read_config, ssh_options
@@ -102,7 +103,7 @@ def _provider_for(name: str, address: str, opts: pulumi.ResourceOptions) -> dock
     opts = opts.merge(pulumi.ResourceOptions(env_var_mappings={EMPTY_VARIABLE: "DOCKER_CERT_PATH"}))
     if is_local(address):
         return docker.Provider(name, host=address, cert_path="", opts=opts)
-    config = read_config(parse_address(address)) if address.startswith(SSH) else {}
+    config = read_config(parse_address(address)) if address.startswith(SSH) and not is_mocked() else {}
     return docker.Provider(name, host=address, ssh_opts=ssh_options(config), opts=opts)
 
 

@@ -17,6 +17,7 @@ from topologies.plan.nodes import CLIENT_IMAGE, Plan
 from topologies.providers import MonitoringProvider
 from topologies.provision.resources.container_resource import container_resource
 from topologies.provision.resources.docker_hosts import HostResources, named_image
+from topologies.provision.resources.running_program import is_mocked
 from topologies.spec.fields.monitoring import MonitoringSettings
 from topologies.spec.ports_and_subnets import DISK_OCTET
 
@@ -38,7 +39,7 @@ def watch(
     parent: pulumi.Resource,
 ) -> None:
     """Register the stack for monitoring."""
-    if not pulumi.runtime.is_dry_run():
+    if not (pulumi.runtime.is_dry_run() or is_mocked()):
         OperationMarker.until_exit(plan.stack, "up")
     for name in plan.hosts_with_nodes(hosts) if plan.spec.hosts else ():
         _report_disk(plan, name, hosts[name], parent)
