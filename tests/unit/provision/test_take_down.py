@@ -210,8 +210,10 @@ def test_a_program_that_gives_its_stacks_up_ends_migrations_into_them(
 def test_a_preview_deletes_no_kept_data_and_removes_no_container(engine: Engine, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "import_unknown", lambda *_: pytest.fail("a preview has changed the state"))
     monkeypatch.setattr(PulumiStack, "exists", lambda _: True)
-    monkeypatch.setattr(PulumiStack, "run_in_terminal", lambda *_: ExitCode.OK)
-    assert take_down(cluster(), "delete", ["--preview-only"]) == ExitCode.OK
+    commands = []
+    monkeypatch.setattr(PulumiStack, "run_in_terminal", lambda _home, arguments, *_: commands.append(arguments) or ExitCode.OK)
+    assert take_down(cluster(), "delete", ["--preview-only", "--yes"]) == ExitCode.OK
+    assert commands == [["destroy", "--preview-only"]], "Pulumi refuses --yes beside it"
     assert (engine.done, engine.forgotten) == ([], [])
 
 

@@ -133,7 +133,7 @@ def _destroy_stack(stack: SpecStack, engines: Sequence[docker.DockerClient], dat
     if PREVIEW_ONLY not in options:
         _remove(stack, import_unknown(engines, stack).leftovers, data, is_certain)
     again = Remedy.DELETE_DATA(stack) if data == "delete" else Remedy.DOWN(stack)
-    code = _destroy(partial(run_update, home, ["destroy", "--yes", *options], _report, again), home, engines, {stack: None})
+    code = _destroy(partial(run_update, home, _destroy_arguments(options), _report, again), home, engines, {stack: None})
     if code == ExitCode.INTERRUPTED:
         _report(f"interrupted; `{again.command()}` continues from here")
     elif data == "keep" and (gone := sorted(before - {*volumes_of(engines, stack)})):
@@ -227,7 +227,7 @@ def _destroy_program(
         is_certain = home.workspace.backend_folder is not None
         for stack, owner in owners.items():
             _remove(stack, import_unknown(engines, stack, owner).leftovers, data, is_certain)
-    code = _destroy(partial(run_with_pulumi_output, home, ["destroy", "--yes", *options], again), home, engines, owners)
+    code = _destroy(partial(run_with_pulumi_output, home, _destroy_arguments(options), again), home, engines, owners)
     if code != ExitCode.OK or PREVIEW_ONLY in options:
         return code
     for stack, owner in owners.items():
@@ -237,6 +237,13 @@ def _destroy_program(
         if not owners:
             print("down: no data volume of this program was found")
     return code
+
+
+def _destroy_arguments(options: Sequence[str]) -> list[str]:
+    """We have asked the user already. Pulumi refuses `--yes` for a mere preview."""
+    if PREVIEW_ONLY in options:
+        return ["destroy", *(option for option in options if not has_yes([option]))]
+    return ["destroy", "--yes", *options]
 
 
 def _destroy(
