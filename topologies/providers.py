@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     from topologies.operations.converge.temporary_replicas import Surge
     from topologies.stack.inventory import Access
     from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
+    from topologies.util.progress import Report
 
 
 _not_in_state: dict[str, Any] = {}
@@ -198,9 +199,10 @@ class ConvergenceProvider(_Provider):
 
     It runs when one of these inputs changes: `inventory`, `credentials` (secret), or `revisions` (node container ids and a
     digest of their files). `standing` describes what exists but is not planned: `leaving` nodes, the number of `shards` that the
-    last update aimed for, temporary replicas (`surge`), Docker hosts that do not answer (`absent`), and data that a `down` has
-    kept (`was_down`). A refresh stores differences from the declared state as `drift`, and the next update corrects them. It is
-    deleted first, and then writes what the stack keeps to the tags of its `pulumi_stack`.
+    last update aimed for, temporary replicas (`surge`), Docker hosts that do not answer (`absent`), data that a `down` has
+    kept (`was_down`), and the `published` primary of a plain replication. A refresh stores differences from the declared state as
+    `drift`, and the next update corrects them. It is deleted first, and then writes what the stack keeps to the tags of its
+    `pulumi_stack`.
     """
 
     def create(self, props: dict[str, Any]) -> CreateResult:
@@ -244,8 +246,9 @@ class PrimaryProvider(_Provider):
     """Tracks the `node` that the URL of a plain replication points to; see `operations/converge/hand_back.py`.
 
     Inputs: `stack` (secret), JSON with `inventory` and `credentials`; the names of the data `nodes`, and the ids of their
-    `containers`. A primary hands over when its container is replaced, and gets its role back here. Other changes of primary are
-    left alone: a switchover publishes its own result (`provision/lifecycle/publishing.py`).
+    `containers`. A primary hands over when its container is replaced, and the convergence gives it its role back. Only if that
+    fails does this resource change. Other changes of primary are left alone: a switchover publishes its own result
+    (`provision/lifecycle/publishing.py`).
     """
 
     def check(self, _olds: dict[str, Any], _news: dict[str, Any]) -> CheckResult:
@@ -259,10 +262,17 @@ class PrimaryProvider(_Provider):
             return DiffResult(changes=True)
         # A preview does not know new ids. It shows no change, because the node stays the same.
         is_known = all(isinstance(value, str) for value in (_news["stack"], _news["containers"]))
-        return DiffResult(changes=is_known and _news["has_new_containers"])
+        return DiffResult(changes=is_known and _news["has_new_containers"] and _has_other_primary(_olds["node"], _news))
 
     def update(self, _id: str, _olds: dict[str, Any], _news: dict[str, Any]) -> UpdateResult:
         return UpdateResult(outs=_published(_olds["node"], _news))
+
+
+def _has_other_primary(node: str, props: dict[str, Any]) -> bool:
+    from topologies.health.observing.observation import observe_stack  # noqa: PLC0415
+    from topologies.operations.converge.hand_back import sole_primary  # noqa: PLC0415
+
+    return sole_primary(observe_stack(_access(json.loads(props["stack"])))) != node
 
 
 def _published(before: str | None, props: dict[str, Any]) -> dict[str, Any]:
@@ -469,6 +479,17 @@ def _with_consent(inventory: dict[str, Any]) -> dict[str, Any]:
     return {**inventory, "spec": {**spec, "change": {**spec.get("change", {}), "accept_loss": True}}}
 
 
+def _hand_back(olds: dict[str, Any], news: dict[str, Any], report: "Report") -> None:
+    """Give the published primary its role back, after it has handed over for the replacement of its container."""
+    published = (news.get("standing") or {}).get("published")
+    has_new_containers = olds.get("revisions", {}).get("containers") != news["revisions"]["containers"]
+    access = _access(news)
+    if published and has_new_containers and access.inventory.published_primary:
+        from topologies.operations.converge.hand_back import hand_back  # noqa: PLC0415
+
+        hand_back(access, published, report)
+
+
 def _converged(olds: dict[str, Any], news: dict[str, Any]) -> dict[str, Any]:
     from topologies.docker.volumes.left_volumes import mark_left_volumes  # noqa: PLC0415
     from topologies.operations.converge.address_changes import address_changes  # noqa: PLC0415
@@ -494,6 +515,7 @@ def _converged(olds: dict[str, Any], news: dict[str, Any]) -> dict[str, Any]:
         remove_temporary_replicas(access.inventory, change.leaving, report)
         complete_shard_lists(access, str(olds.get("version") or "").split(), report)
         mark_left_volumes(access.inventory)
+        _hand_back(olds, news, report)
     for line in address_changes(Inventory.model_validate(olds["inventory"]), access.inventory) if olds else ():
         report(f"warning: {line}")
     versions = sorted({node.info.version for node in result.observation.nodes if node.info})

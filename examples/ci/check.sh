@@ -47,12 +47,15 @@ check_out() {
     fi
 }
 
-# comment TITLE: the preview as the text for the pull request.
+# comment TITLE: the preview as the text for the pull request. It begins with the fields that change.
 comment() {
+    local changed_field='~ .* => .* \(stack .*\)$'
     {
         printf '### Redis topology: %s\n\n```\n' "$1"
+        sed -En "s/^ *($changed_field)/\1/p" "$work/preview"
         # Pulumi's own progress is left out: what counts is what the program says, and the number of resources.
-        awk '/^Diagnostics:/ {shown = 1; next} /^Outputs:/ {shown = 0} /^Resources:/ {shown = 1} shown && NF && !/unhandled error occurred|this was a dry run/' "$work/preview"
+        awk '/^Diagnostics:/ {shown = 1; next} /^Outputs:/ {shown = 0} /^Resources:/ {shown = 1} shown && NF' "$work/preview" |
+            sed -E "/$changed_field|pulumi:pulumi:Stack |unhandled error occurred|this was a dry run/d"
         printf '```\n'
     } | tee "$reports/comment.md"
 }

@@ -40,10 +40,12 @@ from topologies.provision.resources.topology import Topology
 from topologies.provision.resources.topology_args import TopologyArgs
 from topologies.remedies import Remedy, advised
 from topologies.security import rotation_phases
+from topologies.spec.changed_fields import changed_fields
 from topologies.spec.checks import check
 from topologies.spec.fields.stack import Spec
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.absent_hosts import absent_hosts, name_of
+from topologies.stack.deployed_spec import deployed_spec
 from topologies.stack.inventory import Inventory
 from topologies.stack.kept import CONVERGENCE_TYPE, stack_of
 from topologies.stack.lock import UPDATE, Locks
@@ -105,6 +107,7 @@ def prepare_spec(spec: Spec, instance: Instance, is_deployed: bool = False) -> T
     """
     stack = instance.stack
     _require_same_name(instance)
+    _announce_changed_fields(spec, instance)
     require_virtualenv(running_home().workspace.folder)
     Locks(stack, running_home()).require_no_rival(UPDATE)
     clients = _connect_to_hosts(stack, spec)
@@ -120,6 +123,7 @@ def prepare_spec(spec: Spec, instance: Instance, is_deployed: bool = False) -> T
 
     refuse(stack, *refusals(update))
     _check_unknown_containers(update, instance.recorded)
+    _check_retained_nodes(update, instance.recorded)
     if not (spec.network.publish or spec.hosts):
         require_route_from_container(stack, update.plan.subnet)
     check_with_servers(update, clients)
@@ -142,6 +146,7 @@ def _check_replacement(update: Update, instance: Instance, clients: Clients, con
     update = update.also_replacing(containers)
     refuse(instance.stack, *refusals(update))
     _check_unknown_containers(update, instance.recorded)
+    _check_retained_nodes(update, instance.recorded)
     require_fitting_data(update, clients)
     pulumi.log.info(_describe_replacement(update, " for a transform"))
 
@@ -219,6 +224,15 @@ def _check_unknown_containers(update: Update, recorded: RecordedObjects) -> None
     pulumi.log.warn(str(message))
 
 
+def _check_retained_nodes(update: Update, recorded: RecordedObjects) -> None:
+    """Raises PlanRefused if Pulumi would leave a container that must go. It obeys the option in its state, not the new one."""
+    removed = update.replaced.union(node.container for node in update.shape_change.leaving)
+    if retained := sorted(removed & recorded.retained):
+        stack = update.plan.stack
+        reason = f"Pulumi's state has the option retain_on_delete for {', '.join(retained)}, and would not remove the container"
+        refuse(stack, advised(reason, Remedy.UP(stack, when="to clear it", first="undo your change", then="make it again")))
+
+
 def require_this_engine(address: str | None, source: str) -> None:
     """Raise InvalidInput if `address` is not the Docker engine that the plan is checked against."""
     if address and not is_same_address(address, address_of()):
@@ -226,6 +240,13 @@ def require_this_engine(address: str | None, source: str) -> None:
             f"{source} is {address}, but this environment uses the Docker engine at {address_of()}; set DOCKER_HOST={address}, "
             "which commands on the stack need, too"
         )
+
+
+def _announce_changed_fields(spec: Spec, instance: Instance) -> None:
+    resources = [resource for resource in instance.resources if "parent" in resource]  # an inline program knows no parents
+    deployed = deployed_spec({"deployment": {"resources": resources}}, instance.stack)
+    for change in changed_fields(deployed, spec) if deployed else ():
+        pulumi.log.info(f"~ {change.path}: {change.old} => {change.new} (stack {instance.stack})")
 
 
 def _announce_replacements(update: Update) -> None:

@@ -211,6 +211,7 @@ def test_the_templates_accept_a_harmless_change(repository: Program, service: Ca
     reports = repository.folder / "build" / "reports"
     comment = Forge.notes.pop() if name == "gitlab" else (repository.folder / "build" / "comment").read_text()
     assert comment == (reports / "comment.md").read_text()
+    assert comment.split("```\n")[1].startswith("~ sentinel.count: 3 => 5")
     assert "watched by 5 sentinels" in comment and "of memory" in comment
     suite = ElementTree.parse(reports / "queue-switchover" / "junit.xml").getroot()  # noqa: S314 - our own file
     assert int(suite.get("tests", "0")) > 0

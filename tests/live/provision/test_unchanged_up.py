@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from tests.live.harness import build_image, engine, fresh_name
+from tests.live.harness import build_image, engine, fresh_name, throw_away_stack
 from tests.live.ledger import fill, lost
 from tests.live.unchanged_up import assert_up_replaces_nothing, carrying_specs, docker_objects
 from tests.spec_forms import with_value
@@ -19,9 +19,13 @@ MISREAD = {
 
 
 @pytest.mark.parametrize("number", range(len(carrying_specs())))
-def test_a_second_up_a_refresh_and_a_third_up_replace_nothing(make, number, tmp_path):
+def test_up_does_what_its_preview_showed_and_then_nothing_even_after_a_refresh(number, tmp_path, pytestconfig):
     (tmp_path / "backups").mkdir()
-    assert_up_replaces_nothing(make(with_value(carrying_specs()[number], "backup.repository", str(tmp_path / "backups"))))
+    spec = with_value(carrying_specs()[number], "backup.repository", str(tmp_path / "backups"))
+    with throw_away_stack("shape", spec, tmp_path, pytestconfig) as stack:
+        stack.preview("--save-plan", str(tmp_path / "plan.json")).ok()
+        stack.up("--plan", str(tmp_path / "plan.json")).ok()
+        assert_up_replaces_nothing(stack)
 
 
 def test_nothing_is_replaced_whatever_the_provider_reads_back(make, tmp_path):

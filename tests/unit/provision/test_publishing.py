@@ -10,8 +10,8 @@ from topologies.operations.converge.hand_back import can_take_back
 from topologies.plan import outputs
 from topologies.plan.addresses import addressing
 from topologies.plan.nodes import make_plan
+from topologies.provision.lifecycle.deployed_objects import PRIMARY_TYPE
 from topologies.provision.lifecycle.publishing import publish_primary, with_published_primary
-from topologies.provision.lifecycle.recovery import PRIMARY_TYPE
 from topologies.spec.fields.stack import Spec
 from topologies.stack.inventory import Inventory
 from topologies.stack.program_state import COMPONENT_TYPE

@@ -11,6 +11,7 @@ from topologies.stack.program_state import COMPONENT_TYPE
 
 Kind = Literal["container", "network", "volume", "image"]
 CONTAINER_TYPE = "docker:index/container:Container"
+PRIMARY_TYPE = "pulumi-python:dynamic/redis:Primary"
 KINDS: Mapping[str, Kind] = {
     CONTAINER_TYPE: "container",
     "docker:index/network:Network": "network",

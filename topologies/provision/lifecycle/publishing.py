@@ -11,7 +11,8 @@ from typing import Any
 from topologies.docker.state.state_guard import StateGuard
 from topologies.errors import CheckFailed
 from topologies.plan.outputs import with_primary
-from topologies.provision.lifecycle.recovery import CREDENTIALS_TYPE, PRIMARY_TYPE
+from topologies.provision.lifecycle.deployed_objects import PRIMARY_TYPE
+from topologies.provision.lifecycle.recovery import CREDENTIALS_TYPE
 from topologies.stack.generation import Generation
 from topologies.stack.inventory import Inventory
 from topologies.stack.program_state import COMPONENT_TYPE, stacks_in_state

@@ -13,7 +13,7 @@ from topologies.docker.engine.docker_client import docker_client
 from topologies.docker.volumes.copy_to_volume import VOLUME_WRITER
 from topologies.docker.volumes.volume_files import VOLUME_READER
 from topologies.errors import CheckFailed, ExitCode, InvalidInput, Unreachable
-from topologies.provision.lifecycle.deployed_objects import CONTAINER_TYPE, DeployedObject, deployed_objects
+from topologies.provision.lifecycle.deployed_objects import CONTAINER_TYPE, PRIMARY_TYPE, DeployedObject, deployed_objects
 from topologies.provision.lifecycle.unknown_objects import clear_unknown, labels_of
 from topologies.provision.lifecycle.update_progress import run_update
 from topologies.provision.preflight.parameter_trial import PARAMETER_TRIAL
@@ -36,7 +36,6 @@ from topologies.stack.stack import Stack
 VOLUME_TYPE = "docker:index/volume:Volume"
 PROVIDER_TYPE = "pulumi:providers:docker"
 CREDENTIALS_TYPE = "pulumi-python:dynamic/redis:Credentials"
-PRIMARY_TYPE = "pulumi-python:dynamic/redis:Primary"
 
 
 @dataclass(frozen=True)

@@ -3,6 +3,7 @@
 import hashlib
 import json
 from collections.abc import Mapping, Sequence
+from functools import partial
 from typing import Any
 
 import pulumi
@@ -49,10 +50,11 @@ def config_files(
         "files": complete,
         "digest": complete.apply(digest),
         "carrier": _carrier(plan, docker_host, host, parent, guards).id,
-        **({} if inventory is None else {"inventory_json": inventory.apply(json.dumps)}),
+        **({} if inventory is None else {"inventory_json": inventory.apply(partial(json.dumps, sort_keys=True))}),
     }
     engine = {"engine": plan.spec.hosts[docker_host].docker} if docker_host in plan.spec.hosts else {}
-    return Files(plan.shared_resource_name("files", docker_host), {**props, **engine}, pulumi.ResourceOptions(parent=parent))
+    opts = pulumi.ResourceOptions(parent=parent, hide_diffs=["inventory_json"])
+    return Files(plan.shared_resource_name("files", docker_host), {**props, **engine}, opts)
 
 
 def _carrier(

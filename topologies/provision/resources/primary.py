@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Sequence
+from functools import partial
 from typing import Any
 
 import pulumi
@@ -35,7 +36,7 @@ def published_primary(
     if plan.spec.topology != "replication" or plan.spec.endpoint:
         return pulumi.Output.from_input("")
     props = {
-        "stack": stack.apply(json.dumps),
+        "stack": stack.apply(partial(json.dumps, sort_keys=True)),
         "nodes": [node.name for node in plan.data_nodes],
         "containers": pulumi.Output.all(*(container.id for container in containers)).apply(" ".join),
     }

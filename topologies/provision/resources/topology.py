@@ -61,7 +61,7 @@ class Credentials(Resource, module="redis", name="Credentials"):
     def __init__(
         self,
         name: str,
-        stack: pulumi.Input[str],
+        stack: str,
         users: Sequence[str],
         rotation: Mapping[str, Any],
         inputs: Mapping[str, Any],
@@ -152,9 +152,9 @@ class Topology(pulumi.ComponentResource):
 
     @_short_stack_traces()
     def __init__(self, name: str, args: TopologyArgs, opts: pulumi.ResourceOptions | None = None) -> None:
-        super().__init__(COMPONENT_TYPE, name, None, opts)
-        plan = args.plan
         self._transforms = Transforms(self, args)
+        super().__init__(COMPONENT_TYPE, name, None, self._transforms.delaying_children(opts or pulumi.ResourceOptions()))
+        plan = args.plan
         base = _foundation(args, self._transforms.outcome, self)
         containers = _nodes(args, base, self)
         endpoints = endpoint_containers(plan, base.hosts, base.network, base.configurations, self)
@@ -204,7 +204,7 @@ class _Foundation:
 
 def _foundation(args: TopologyArgs, transforms: pulumi.Output[Outcome], parent: pulumi.Resource) -> _Foundation:
     plan = args.plan
-    credentials = _credentials(args, transforms, parent)
+    credentials = _credentials(args, parent)
     passwords, logins = credentials.passwords, credentials.logins
     hosts = host_resources(plan, args.hosts, credentials, parent)
     network = stack_network(plan, args.hosts, credentials, parent)
@@ -305,10 +305,12 @@ def _convergence(
             "surge": _surge(args.plan),
             **args.absence,
             **({"was_down": True} if args.was_down else {}),
+            **({"published": args.published_primary} if args.published_primary else {}),
         },
         **({"pulumi_stack": args.pulumi_stack} if args.pulumi_stack else {}),
     }
-    opts = pulumi.ResourceOptions(parent=parent, depends_on=list(containers))
+    # The program lists the fields that change. These inputs repeat them in hundreds of lines.
+    opts = pulumi.ResourceOptions(parent=parent, depends_on=list(containers), hide_diffs=list(props))
     return Convergence(args.plan.resource_name("convergence"), props, opts)
 
 
@@ -330,11 +332,11 @@ def _restoration(
     return Restoration(plan.resource_name("restoration"), props, pulumi.ResourceOptions(parent=parent, depends_on=[convergence]))
 
 
-def _credentials(args: TopologyArgs, transforms: pulumi.Output[Outcome], parent: pulumi.Resource) -> Credentials:
+def _credentials(args: TopologyArgs, parent: pulumi.Resource) -> Credentials:
     plan = args.plan
     credentials = Credentials(
         plan.resource_name("credentials"),
-        transforms.apply(lambda _outcome: plan.stack),  # a transform that is refused changes nothing
+        plan.stack,
         user_names(plan.spec),
         args.rotations.for_passwords,
         {
@@ -346,7 +348,7 @@ def _credentials(args: TopologyArgs, transforms: pulumi.Output[Outcome], parent:
             "kept": args.kept("passwords", "valid", "logins"),
             **args.passwords,
         },
-        pulumi.ResourceOptions(parent=parent, additional_secret_outputs=["passwords", "valid"]),
+        pulumi.ResourceOptions(parent=parent, additional_secret_outputs=["passwords", "valid"], hide_diffs=["spec", "settings"]),
     )
     credentials.logins.apply(partial(announce_grace, plan.stack))
     if (settings := args.settings) and not pulumi.runtime.is_dry_run():

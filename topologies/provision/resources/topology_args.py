@@ -13,6 +13,7 @@ from topologies.docker.engine.engine_state import EngineState
 from topologies.plan import outputs
 from topologies.plan.endpoints import planned_endpoints
 from topologies.plan.nodes import Plan, PlannedNode
+from topologies.provision.lifecycle.deployed_objects import PRIMARY_TYPE
 from topologies.security.rotation_phases import NO_ROTATIONS, Rotations
 from topologies.spec.fields.monitoring import MonitoringSettings
 from topologies.stack.deployed_settings import Deployed
@@ -74,6 +75,13 @@ class TopologyArgs:
         host = self.hosts[node.docker_host]
         moves = node.container in self.replacement_order and node.container not in host.inspections
         return moves or is_outdated(node_description(self.plan, node), host)
+
+    @property
+    def published_primary(self) -> str | None:
+        """The node to which the URL of a plain replication has led so far."""
+        name = f"{PRIMARY_TYPE}::{self.plan.resource_name('primary')}"
+        published = (resource["outputs"].get("node") for resource in self.deployed if resource["urn"].endswith(name))
+        return next(published, None)
 
     def kept(self, *names: str) -> pulumi.Output[str] | None:
         """Some of the kept secrets as an input; None without any."""
