@@ -3,7 +3,6 @@
 SET_AT_ONCE = {
     "parent": "pulumi.ComponentResource('shop:index:Group', 'group', None, ResourceOptions(retain_on_delete=True))",
     "depends_on": "[other]",
-    "protect": "True",
     "providers": "[pulumi_docker.Provider('mine')]",
     "aliases": "[Alias(name='former')]",
     "deleted_with": "other",
@@ -18,10 +17,10 @@ SET_AT_ONCE = {
     "additional_secret_outputs": "['inventory']",
     "custom_timeouts": "pulumi.CustomTimeouts(create='1s', update='1s', delete='1s')",
     "hide_diffs": "['labels']",
-    "env_var_mappings": "{'MY_HOST': 'DOCKER_HOST'}",
 }
 """Options that work or have no effect. One stack gets them all, changes, and loses them again."""
 TESTED_ELSEWHERE = {
+    "protect": "in a test of its own, because Pulumi does not replace a protected component",
     "provider": "tests/program/test_component.py; Pulumi merges it into `providers`",
     "transforms": "tests/live/provision/test_transforms.py",
     "transformations": "tests/live/provision/test_transforms.py",

@@ -16,6 +16,7 @@ REFUSED = {
         "protect=True keeps the stack running"
     ),
     "import_": "a component takes over its containers and volumes by their labels, without an id",
+    "env_var_mappings": "Pulumi accepts it only for a provider",
     "id": READS_A_RESOURCE,
     "urn": READS_A_RESOURCE,
 }
@@ -24,8 +25,7 @@ REFUSED = {
 def require_supported(name: str, opts: pulumi.ResourceOptions) -> None:
     """Raises InvalidInput for an option that cannot work."""
     for option, reason in REFUSED.items():
-        value = getattr(opts, option)
-        if value is not None and value is not False:
+        if getattr(opts, option):
             raise InvalidInput(f"remove the option {option} from the component {name}: {reason}")
 
 
