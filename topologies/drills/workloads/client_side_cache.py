@@ -47,8 +47,8 @@ class HotKeysPlayer(Player):
     def start_instance(self, _instance: Instance) -> Any:
         """Create a client with a cache of its own."""
         memory = ExpiringCache(self.max_age_seconds)
-        is_cluster = self.settings.client.discovery == "cluster"
-        options: dict[str, Any] = {} if is_cluster else {"connection_pool_class": CachingSentinelPool}
+        has_sentinel_pool = self.settings.client.discovery in ("sentinel", "direct")
+        options: dict[str, Any] = {"connection_pool_class": CachingSentinelPool} if has_sentinel_pool else {}
         return memory, HotKeys(self.connect(protocol=3, cache=memory, **options), memory, self.prefix)
 
     def step(self, instance: Instance) -> None:
