@@ -180,7 +180,7 @@ def overlaps(holds: Sequence[Event]) -> list[tuple[int, int, str]]:
     held_until: dict[str, int] = {}
     for hold in sorted(holds, key=lambda hold: hold.start):
         until = held_until.get(hold.subject, -1)
-        if hold.start < until:
+        if hold.start < min(hold.end, until):  # a holder that stalled may find its lease over before it relies on it
             found.append((hold.start, min(hold.end, until), hold.subject))
         held_until[hold.subject] = max(until, hold.end)
     return found

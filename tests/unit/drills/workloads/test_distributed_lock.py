@@ -85,3 +85,7 @@ def test_an_instance_that_was_refused_continues_above_the_newest_token_of_the_re
         tokens.append(lease.token)
         player.work(instance, lock, "a", lease)
     assert (tokens, [event.outcome for event in recorded(player)]) == ([1, 91], ["fail", "ok"])
+
+
+def test_a_lease_that_had_ended_when_its_holder_woke_up_overlaps_nothing() -> None:
+    assert judged("lock", [event("hold", "a", 18, 19), event("hold", "a", 18.5, 18.5, actor=2)]).verdict is Verdict.TRUE
