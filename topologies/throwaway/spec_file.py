@@ -7,6 +7,7 @@ from typing import Any
 
 from pydantic import SecretStr, ValidationError
 
+from topologies.spec.checks.backup import known_time_zones
 from topologies.spec.field_paths import all_fields, takes
 from topologies.spec.fields.backup import PEM_BEGIN
 from topologies.spec.fields.stack import MemorySpec, Spec
@@ -20,6 +21,8 @@ from topologies.util.byte_sizes import write_bytes
 
 MAXMEMORY = "memory.maxmemory"
 BACKLOG = "replication.backlog"
+TIME_ZONE = "backup.time_zone"
+NEUTRAL_VALUES = {TIME_ZONE: "UTC"}
 
 
 @dataclass(frozen=True)
@@ -72,7 +75,7 @@ def _findings(text: str, overrides: Mapping[str, str], file: Path, base: Path) -
     if others or not excused:
         return SpecFindings(others, findings.warnings)
     # A field that cannot be read keeps checks from running, so they run again without its file or receiver.
-    removed = {".".join(problem.path.split(".")[:2]): "null" for problem in excused}
+    removed = {".".join(problem.path.split(".")[:2]): NEUTRAL_VALUES.get(problem.path, "null") for problem in excused}
     kept = {path: value for path, value in overrides.items() if path.rpartition(".")[0] not in removed}
     return parse_spec(text, kept | removed, source=str(file), base=base).findings
 
@@ -81,6 +84,8 @@ def _needs_production(problem: SpecFinding) -> bool:
     if problem.path == "backup.ca":
         value = problem.value
         return isinstance(value, str) and PEM_BEGIN not in value and not _is_readable(value)
+    if problem.path == TIME_ZONE:
+        return not known_time_zones()  # many images of jobs lack tzdata
     field = all_fields().get(problem.path)
     return field is not None and takes(field, SecretStr)
 

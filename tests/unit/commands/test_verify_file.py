@@ -143,3 +143,10 @@ def test_a_mistake_in_a_drill_file_is_a_failure():
 def test_two_reports_never_share_a_folder(file):
     Path(file).write_text("fault: {do: crash}")
     assert outcome("topology: sentinel", "--drill=crash-primary", f"--drill={file}")[0] == ExitCode.USAGE
+
+
+def test_a_time_zone_is_excused_only_on_a_machine_that_knows_none(monkeypatch):
+    assert outcome("{topology: sentinel, backup: {time_zone: Europe/Berln}}")[0] == ExitCode.INVALID
+    for module in ("spec.checks.backup", "throwaway.spec_file"):
+        monkeypatch.setattr(f"topologies.{module}.known_time_zones", frozenset)
+    assert outcome("{topology: sentinel, backup: {time_zone: Europe/Berlin}}")[0] == ExitCode.UNREACHABLE
