@@ -72,10 +72,11 @@ def verify_file(file: Path, overrides: Mapping[str, str], drill_names: Sequence[
             _say(f"not verified, {WHY_LEFT_OUT}: {', '.join(omitted)}")
         remove_abandoned_sandboxes()
         for sentence in spec.fitted:
-            _say(f"not verified as declared: {sentence}")
+            _say(sentence)
         with throwaway_stack(spec.data, progress=_say) as stack:
-            result = FileResult(check_stack(stack.access, stack.connection), omitted, warnings, spec.fitted)
-            write_junit(result.verification, name, folder / CHECKS, _remarks(name, spec))
+            fitted = [*spec.fitted, *stack.fitted]
+            result = FileResult(check_stack(stack.access, stack.connection), omitted, warnings, fitted)
+            write_junit(result.verification, name, folder / CHECKS, _remarks(name, spec, fitted))
             for drill in drills:
                 result.drills.append(_run_drill(stack.access, drill, name, folder))
                 if result.drills[-1].is_interrupted:
@@ -98,11 +99,11 @@ def _drills_named(names: Sequence[str]) -> list[Drill]:
     return list(drills.values())
 
 
-def _remarks(name: str, spec: SpecFile) -> list[junit.Case]:
+def _remarks(name: str, spec: SpecFile, fitted: Sequence[str]) -> list[junit.Case]:
     """Warnings, and all that the checks did not see, as skipped tests: JUnit has no other place that CI services show."""
     remarks = [(f"warning: {warning}", warning.located) for warning in spec.warnings]
     remarks += [(f"not verified: {path}", f"left out, {WHY_LEFT_OUT}") for path in left_out(spec.data)]
-    remarks += [(f"not verified as declared: {sentence}", sentence) for sentence in spec.fitted]
+    remarks += [(f"not verified as declared: {sentence}", sentence) for sentence in fitted]
     return [junit.Case(f"{CHECKS}.{name}.Spec", title, 0, "skipped", message) for title, message in remarks]
 
 

@@ -1,10 +1,10 @@
 """Creates a throwaway stack through the Docker API, from the same plan, container descriptions and convergence as a real one."""
 
 import logging
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import Executor, Future, ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, nullcontext
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any
 
@@ -38,6 +38,7 @@ from topologies.spec.user_names import APPLICATION_USER
 from topologies.stack.inventory import Access, Credentials, Inventory
 from topologies.stack.ownership import THROWAWAY_OWNER
 from topologies.throwaway.certificates import issue_certificates
+from topologies.throwaway.engine_limits import fitted_to_engine
 from topologies.throwaway.isolation import isolated
 from topologies.throwaway.lease import create_carrier, hold_lease, lease_files, leased
 from topologies.throwaway.names import new_name
@@ -56,6 +57,8 @@ class ThrowawayStack:
 
     access: Access
     connection: Mapping[str, Any] = field(repr=False)
+    fitted: Sequence[str] = ()
+    """A sentence for each limit of the spec that was lowered for this engine."""
 
     @property
     def name(self) -> str:
@@ -92,6 +95,10 @@ def throwaway_stack(
         client = docker_client(LOCAL_HOST)
         held.callback(client.close)
         checked = with_engine(checked, name, {LOCAL_HOST: client})
+        with _docker_errors(name):
+            checked, fitted = fitted_to_engine(checked, client)
+        for sentence in fitted:
+            progress(sentence)
         if all_rights:  # after the checks, which let no spec redefine this user
             checked = checked.model_copy(update={"users": {**checked.users, APPLICATION_USER: DATA_NODES["admin"]}})
         if checked.endpoint:
@@ -109,7 +116,7 @@ def throwaway_stack(
             plan = pool.submit(claim_network, client, checked, name, plan_for).result()
             create_volumes(plan)
             stack = _start(client, pool, plan, held)
-        yield stack
+        yield replace(stack, fitted=fitted)
 
 
 def _start(client: Any, pool: Executor, plan: Plan, held: ExitStack) -> ThrowawayStack:

@@ -21,11 +21,11 @@ ANY_TIME = {
 }
 
 
-def verify(folder, spec, *drills):
+def verify(folder, spec, *drills, options=()):
     build_image("redis-8.0")
     (folder / "shop.yaml").write_text(yaml.safe_dump({"engine": ENGINE, "objectives": ANY_TIME, **spec}))
     arguments = [str(folder / "shop.yaml"), *(f"--drill={drill}" for drill in drills), "--report", str(folder), "--json"]
-    return run([sys.executable, "-m", "topologies.commands", "verify", *arguments], dict(os.environ))
+    return run([sys.executable, "-m", "topologies.commands", "verify", *arguments, *options], dict(os.environ))
 
 
 def problems_in(folder):
@@ -75,3 +75,20 @@ def test_a_drill_file_is_judged_by_its_own_limit(tmp_path):
     done = verify(tmp_path, {"topology": "standalone"}, drill).failed(ExitCode.MISSED)
     assert [(summary["drill"], summary["result"]) for summary in json.loads(done.output)["drills"]] == [("short-hang", "missed")]
     assert "failure" in problems_in(tmp_path / "short-hang")
+
+
+def test_a_production_spec_is_fitted_to_a_small_engine(tmp_path):
+    spec = {
+        "topology": "replication",
+        "replicas": 1,
+        "endpoint": {},
+        "memory": {"maxmemory": "16gb"},
+        "persistence": "aof",
+        "replication": {"backlog": "1gb", "replica_buffer": "2gb"},
+        "limits": {"cpus": 1024, "files": 1_048_576, "clients": 500_000, "processes": 4_194_304},
+    }
+    result = json.loads(verify(tmp_path, spec, options=["--set=memory.maxmemory=256mb"]).ok().output)
+    print(result["fitted"])
+    fitted = [sentence.partition(" is ")[0] for sentence in result["fitted"]]
+    assert fitted[:2] == ["replication.backlog", "limits.cpus"], "the others depend on this machine's engine"
+    assert {f"not verified as declared: {field}" for field in fitted} <= set(skipped_in(tmp_path / "verify"))

@@ -141,12 +141,19 @@ def read_state(
         busy_ports=listening(ports) if is_local(address) or is_chosen else frozenset(),
         routes=tuple(route for route in read_routes() if route.interface not in bridges) if is_local(address) else (),
         memory_bytes=int(info.get("MemTotal", 0)),
-        cpus=0 if info.get("CpuCfsQuota") is False and "BuildahVersion" not in info else info.get("NCPU"),
+        cpus=limitable_cpus(info),
         is_exposed=forwards_from_neighbours(info),
         docker_host=docker_host,
         swarm=managed_swarm(info),
         lacks_leader=lacks_leader(info),
     )
+
+
+def limitable_cpus(info: Mapping[str, Any]) -> int | None:
+    """The highest CPU limit that the engine with this `docker info` accepts; 0 if its kernel cannot limit CPU time."""
+    if info.get("CpuCfsQuota") is False and "BuildahVersion" not in info:
+        return 0
+    return info.get("NCPU")
 
 
 def _published_ports(client: docker.DockerClient, entry: Mapping[str, Any]) -> frozenset[int]:
