@@ -1,5 +1,5 @@
-# Include from .gitlab-ci.yml, with check.sh next to your Pulumi program. The runner must allow Docker-in-Docker.
-# GITLAB_TOKEN may write notes (scope api).
+# Include from .gitlab-ci.yml, with check.sh next to your Pulumi program. GITLAB_TOKEN may write notes (scope api).
+# The runner must allow Docker-in-Docker, and share /certs/client with its services.
 redis-topology:
   image: pulumi/pulumi-python
   services: ["docker:28-dind"]

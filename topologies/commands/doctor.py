@@ -7,6 +7,7 @@ from rich.text import Text
 
 from topologies.checks.doctor import MachineCheck, Result, check_machine
 from topologies.commands._command import JsonOption, make_console, print_json
+from topologies.docker.engine.late_start import wait_for_engine_service
 from topologies.errors import ExitCode
 from topologies.paths import state_folder
 
@@ -26,6 +27,7 @@ def main(as_json: JsonOption = False) -> ExitCode:
 
     Exits with 69 when Docker does not answer, 10 when another check fails, 20 when one has no result.
     """
+    wait_for_engine_service()
     checks = list(check_machine(state_folder()))
     code = exit_code_of(checks)
     if as_json:

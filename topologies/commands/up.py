@@ -10,6 +10,7 @@ from topologies.commands._command import NameOption, new_app, project_of, projec
 from topologies.commands._log import take_verbose
 from topologies.commands._spec_file import PASSES_OPTIONS_TO_PULUMI, overrides_of, refuse_secrets, spec_argument, stack_of_file
 from topologies.docker.engine.engine_affinity import on_its_engine
+from topologies.docker.engine.late_start import wait_for_engine_service
 from topologies.errors import UsageError
 from topologies.provision.lifecycle.bring_up import bring_up
 from topologies.provision.lifecycle.bring_up_program import bring_up_program
@@ -52,6 +53,7 @@ def main(
     refuse_secrets(changes, stack)
     file, options = spec_argument(take_verbose(context.args))
     options += ["--yes"] if yes and not dry_run else []
+    wait_for_engine_service()
     project = project_for_files(project_options(context)) if file else project_of(context, stack)
     if isinstance(project, ProgramProject):
         if dry_run:

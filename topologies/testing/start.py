@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Unpack
 
 from topologies.docker.engine.docker_client import docker_client
+from topologies.docker.engine.late_start import wait_for_engine_service
 from topologies.errors import CheckFailed, Unreachable
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.testing.fields import SandboxFields
@@ -60,6 +61,7 @@ def _ca_file(name: str) -> Path:
 def remove_abandoned_sandboxes() -> None:
     """Remove what killed processes have left. Raises DockerUnavailable."""
     try:
+        wait_for_engine_service()
         client = docker_client(LOCAL_HOST)
     except Unreachable as error:
         raise DockerUnavailable("a sandbox needs Docker, but ", error) from None
