@@ -6,7 +6,6 @@ on:
 permissions:
   contents: read
   pull-requests: write
-  checks: write
 concurrency: {group: "redis-${{ github.ref }}", cancel-in-progress: true}
 jobs:
   check:
@@ -36,13 +35,21 @@ jobs:
       - run: |
           read -ra drills <<< "$DRILLS"
           bash "$PROJECT/check.sh" "$PROJECT" "origin/$GITHUB_BASE_REF" "${drills[@]}"
-      - name: Comment with the preview
-        if: ${{ !cancelled() && hashFiles('reports/comment.md') != '' }}
-        run: gh pr comment ${{ github.event.number }} --edit-last --create-if-none --body-file reports/comment.md
-        env: {GH_TOKEN: "${{ github.token }}"}
+      - name: Show the preview
+        if: ${{ !cancelled() }}
+        env:
+          GH_TOKEN: ${{ github.token }}
+          NUMBER: ${{ github.event.number }}
+          FROM: ${{ github.event.pull_request.head.repo.full_name }}
+        run: |
+          [ -f reports/comment.md ] || exit 0
+          cat reports/comment.md >> "$GITHUB_STEP_SUMMARY"
+          if [ "$FROM" = "$GITHUB_REPOSITORY" ]; then  # the token of a pull request from a fork cannot write
+            gh pr comment "$NUMBER" --edit-last --create-if-none --body-file reports/comment.md
+          fi
       - uses: actions/upload-artifact@v7
         if: ${{ !cancelled() }}
         with: {name: drills, path: reports}
       - uses: mikepenz/action-junit-report@v6
         if: ${{ !cancelled() }}
-        with: {report_paths: "reports/*/junit.xml"}
+        with: {report_paths: "reports/*/junit.xml", require_tests: true, fail_on_failure: true, annotate_only: true}

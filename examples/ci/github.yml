@@ -5,7 +5,6 @@ on:
     paths: [shop.yaml]
 permissions:
   contents: read
-  checks: write
 jobs:
   verify:
     runs-on: ubuntu-latest
@@ -24,4 +23,4 @@ jobs:
         with: {name: redis-topology, path: reports}
       - uses: mikepenz/action-junit-report@v6
         if: ${{ !cancelled() }}
-        with: {report_paths: "reports/*/junit.xml"}
+        with: {report_paths: "reports/*/junit.xml", require_tests: true, fail_on_failure: true, annotate_only: true}
