@@ -5,7 +5,7 @@ inputs:
   run:
     description: >-
       The bash script to run. It gets REDIS_URL and related variables, and its exit code is that of the step.
-      Without it, the step verifies the spec file.
+      Without it, the step verifies the spec.
     default: ""
   spec:
     description: A spec file, or standalone, replication, sentinel or cluster.
@@ -14,7 +14,7 @@ inputs:
     description: Overrides of the spec, one PATH=VALUE on each line.
     default: ""
   drills:
-    description: Without run, the drills that follow the checks, separated by spaces, such as crash-primary switchover.
+    description: Without run, the drills or drill files that follow the checks, separated by spaces, such as crash-primary.
     default: ""
   report:
     description: Without run, the folder of the reports. The checks and each drill get a folder with junit.xml there.
@@ -33,27 +33,48 @@ inputs:
 runs:
   using: composite
   steps:
-    - id: python
-      uses: actions/setup-python@v6
-      with:
-        python-version: "3.13"
-        update-environment: false  # the script keeps the job's own Python
+    # actions/setup-python would not do: in a job with `container:`, its Python is not where it was built for.
+    - name: Look for the job's own Python
+      id: python
+      shell: bash
+      run: |
+        if python3 -I -c 'import ensurepip, ssl, sys, venv; sys.exit(sys.version_info < (3, 11))' 2>/dev/null; then
+          echo found=true >> "$GITHUB_OUTPUT"
+        fi
+    - name: Install uv, which provides a Python
+      id: uv
+      if: steps.python.outputs.found != 'true'
+      uses: astral-sh/setup-uv@v7
+      with: {enable-cache: "false", ignore-empty-workdir: "true"}
     - name: Install redis-topologies
       id: install
       shell: bash
+      working-directory: ${{ inputs.working-directory }}
       env:
-        PYTHON: ${{ steps.python.outputs.python-path }}
+        SANDBOX_UV: ${{ steps.uv.outputs.uv-path }}
+        SANDBOX_SPEC: ${{ inputs.spec }}
       run: |
-        "$PYTHON" -m venv "$RUNNER_TEMP/redis-topologies"
-        "$RUNNER_TEMP/redis-topologies/bin/pip" install --quiet --disable-pip-version-check "$GITHUB_ACTION_PATH"
-        echo "version=$("$RUNNER_TEMP/redis-topologies/bin/redis-topologies" --version | tr ' ' -)" >> "$GITHUB_OUTPUT"
+        python=(python3)
+        if [ -n "$SANDBOX_UV" ]; then
+          export UV_PYTHON_INSTALL_DIR="$RUNNER_TEMP/redis-topologies-python"
+          python=("$SANDBOX_UV" run --no-project --no-config --python 3.13 --python-preference only-managed python)
+        fi
+        venv="$RUNNER_TEMP/redis-topologies"
+        if [ ! -x "$venv/bin/redis-topologies" ]; then
+          "${python[@]}" -I -m venv "$venv"
+        fi
+        "$venv/bin/pip" install --quiet --disable-pip-version-check "$GITHUB_ACTION_PATH"
+        echo "version=$("$venv/bin/redis-topologies" --version | tr ' ' -)" >> "$GITHUB_OUTPUT"
+        # hashFiles() would throw on a path with . or .. in it. A file that is missing does not count.
+        files=$({ cat -- "$SANDBOX_SPEC" "$GITHUB_WORKSPACE"/.github/workflows/* 2>/dev/null || true; } | sha256sum)
+        echo "files=${files%% *}" >> "$GITHUB_OUTPUT"
     - name: Cache the images that are built
       uses: actions/cache@v5
       with:
         path: ${{ runner.temp }}/redis-topologies-images
         key: >-
           ${{ steps.install.outputs.version }}-${{ runner.arch }}-${{ github.job }}-${{ inputs.fault }}-${{
-          hashFiles(format('{0}/{1}', inputs.working-directory, inputs.spec), '.github/workflows/*') }}
+          steps.install.outputs.files }}
         restore-keys: ${{ steps.install.outputs.version }}-${{ runner.arch }}-
     - name: Verify, or run in a sandbox
       shell: bash
@@ -77,6 +98,10 @@ runs:
           options+=("--drill=$drill")
         done
         if [ -z "$SANDBOX_RUN" ]; then
+          case $SANDBOX_SPEC in standalone | replication | sentinel | cluster)
+            echo "topology: $SANDBOX_SPEC" > "$RUNNER_TEMP/$SANDBOX_SPEC.yaml"
+            SANDBOX_SPEC="$RUNNER_TEMP/$SANDBOX_SPEC.yaml"
+          esac
           exec "$program" verify "$SANDBOX_SPEC" "${options[@]}" "--report=$SANDBOX_REPORT"
         fi
         exec "$program" run "$SANDBOX_SPEC" "${options[@]}" -- bash --noprofile --norc -eo pipefail -c "$SANDBOX_RUN"

@@ -35,19 +35,18 @@ def jenkins(_runner):
 
 
 def github(runner):
-    """The action in a job with `container:`. The steps that are other actions are done by the rig."""
+    """The action's last step in a job with `container:`. test_runners.py runs the whole action, but cannot cancel it so."""
     workflow = yaml.safe_load((EXAMPLES / "github.yml").read_text())
     (given,) = (step["with"] for step in workflow["jobs"]["verify"]["steps"] if "redis-topologies" in step["uses"])
     action = yaml.safe_load((ROOT / "action.yml").read_text())
     values = {f"inputs.{name}": given.get(name, declared["default"]) for name, declared in action["inputs"].items()}
-    values["steps.python.outputs.python-path"] = "python"
-    steps = [f"ln -s {runner.cache} /tmp/redis-topologies-images"]
-    for step in action["runs"]["steps"]:
-        if "run" in step:
-            exports = [f"export {name}={shlex.quote(values[value.split()[1]])}" for name, value in step["env"].items()]
-            steps.append("\n".join([*exports, step["run"]]))
-    variables = {"RUNNER_TEMP": "/tmp", "GITHUB_ACTION_PATH": wheel_of(runner.installation), "GITHUB_OUTPUT": f"{WORK}/output"}  # noqa: S108
-    return {"way": "socket", "variables": variables}, steps
+    last = action["runs"]["steps"][-1]
+    exports = [f"export {name}={shlex.quote(values[value.split()[1]])}" for name, value in last["env"].items()]
+    steps = [
+        f"ln -s {runner.cache} /tmp/redis-topologies-images; ln -s {runner.installation}/python /tmp/redis-topologies",
+        "\n".join([*exports, last["run"]]),
+    ]
+    return {"way": "socket", "variables": {"RUNNER_TEMP": "/tmp"}}, steps  # noqa: S108 - in the job's container
 
 
 @pytest.mark.parametrize(

@@ -43,3 +43,8 @@ def test_inputs_become_arguments_and_the_exit_code_is_passed_on(tmp_path, inputs
 
 def test_it_names_every_fault():
     assert [name for name in FAULT_NAMES if name not in ACTION["inputs"]["fault"]["description"]] == []
+
+
+def test_no_input_reaches_hash_files():
+    """On GitHub that function throws on ./shop.yaml and ../shop.yaml. `act` hides that."""
+    assert "hashFiles" not in yaml.safe_dump([step.get("with") for step in ACTION["runs"]["steps"]])
