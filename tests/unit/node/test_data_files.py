@@ -99,3 +99,82 @@ def test_a_former_cluster_primary_copies_from_the_node_that_took_over(tmp_path: 
     data = volume(tmp_path / "data")
     (data / "nodes.conf").write_text(f"{'b' * 40} :0@0 myself,master - 0 0 1 connected 0-99\n")
     assert "took over" in run(data, tmp_path, "cluster", role="")
+
+
+WHOLE_STATE, LAST_STATE = "own\nvars currentEpoch 4 lastVoteEpoch 0\n", "last\nvars currentEpoch 3 lastVoteEpoch 0\n"
+MANIFEST, LOG = "appendonlydir/appendonly.aof.manifest", "appendonlydir/a.incr.aof"
+STUBS = """
+DATA=.; . "$0/data_files.sh"
+say() { echo "$*"; }; replace() { echo "$2" > "$1"; }; last_append_only() { cat appendonly; }
+aof_checker() { echo check; }; rdb_checker() { echo check; }
+check() { echo "size=1, ok_up_to=$(cat readable 2>/dev/null), diff=0"; ! grep -q damaged "$1"; }
+"""
+
+
+def on_volume(folder: Path, files: dict[str, str], script: str) -> str:
+    (folder / "appendonlydir").mkdir()
+    for name, text in files.items():
+        (folder / name).write_text(text)
+    done = subprocess.run(["sh", "-uc", STUBS + script, NODE_SCRIPTS], cwd=folder, capture_output=True, text=True, check=False)
+    assert done.stderr == ""
+    return done.stdout.strip()
+
+
+WITH_LOG = {"appendonly": "yes", MANIFEST: "file a.incr.aof seq 1 type i\n", LOG: "whole"}
+DAMAGE = {
+    "a whole log": (WITH_LOG, ""),
+    "a damaged log": ({**WITH_LOG, LOG: "damaged"}, LOG),
+    "a missing part": ({**WITH_LOG, MANIFEST: "file b.incr.aof seq 1 type i\n"}, "appendonlydir/b.incr.aof"),
+    "an empty manifest": ({**WITH_LOG, MANIFEST: ""}, MANIFEST),
+    "a manifest that is cut short": ({**WITH_LOG, MANIFEST: WITH_LOG[MANIFEST] + "file b.in"}, MANIFEST),
+    "no manifest": ({"appendonly": "yes", LOG: "damaged"}, ""),
+    "a damaged snapshot beside a log": ({**WITH_LOG, "dump.rdb": "damaged"}, ""),
+    "a damaged snapshot": ({"appendonly": "no", "dump.rdb": "damaged"}, "dump.rdb"),
+    "a damaged log beside a snapshot": ({**WITH_LOG, LOG: "damaged", "appendonly": "no", "dump.rdb": "whole"}, ""),
+    "no files": ({"appendonly": "no"}, ""),
+}
+
+
+@pytest.mark.parametrize("case", DAMAGE)
+def test_only_a_file_that_the_server_loads_counts_as_damaged(case: str, tmp_path: Path) -> None:
+    files, expected = DAMAGE[case]
+    assert on_volume(tmp_path, files, "damaged_file").removeprefix("./") == expected
+
+
+@pytest.mark.parametrize(
+    ("log", "readable", "size"),
+    [
+        ("data" + "\0" * 65536, "4", 4),
+        ("data" + "\0" * 65537, "4", 65541),
+        ("data\0", "", 5),
+        ("data\0torn", "4", 9),
+        ("", "0", 0),
+    ],
+    ids=["the longest tail", "too long", "the checker does not say", "it ends in data", "empty"],
+)
+def test_only_a_short_tail_of_zeros_is_cut_off(log: str, readable: str, size: int, tmp_path: Path) -> None:
+    on_volume(tmp_path, {LOG: log, "readable": readable}, "cut_zero_tail")
+    assert (tmp_path / LOG).stat().st_size == size
+
+
+def test_only_temporary_files_are_leftovers(tmp_path: Path) -> None:
+    leftovers = ("temp-7.rdb", "temp-rewriteaof-7.aof", "appendonlydir/temp-closed", "nodes.conf.tmp-7", "crashes.new")
+    others = ("dump.rdb", LOG, "nodes.conf", "crashes", "temp-notes")
+    on_volume(tmp_path, dict.fromkeys(leftovers + others, "x"), "remove_leftovers")
+    assert {name for name in leftovers + others if (tmp_path / name).exists()} == set(others)
+
+
+@pytest.mark.parametrize(
+    ("step", "present", "last", "expected"),
+    [
+        ("repair_cluster_state", WHOLE_STATE, LAST_STATE, [WHOLE_STATE, LAST_STATE]),
+        ("repair_cluster_state", "own\nvars curr", LAST_STATE, [LAST_STATE, LAST_STATE]),
+        ("touch restored; repair_cluster_state", "", LAST_STATE, [LAST_STATE, LAST_STATE]),
+        ("repair_cluster_state", "own\n", "last\n", ["own\n", "last\n"]),
+        ("back_up_cluster_state", WHOLE_STATE, LAST_STATE, [WHOLE_STATE, WHOLE_STATE]),
+        ("back_up_cluster_state", "own\n", LAST_STATE, ["own\n", LAST_STATE]),
+    ],
+)
+def test_only_a_whole_cluster_state_replaces_another(step: str, present: str, last: str, expected, tmp_path: Path) -> None:
+    on_volume(tmp_path, {"nodes.conf": present, "last-nodes.conf": last}, step)
+    assert [(tmp_path / name).read_text() for name in ("nodes.conf", "last-nodes.conf")] == expected

@@ -60,3 +60,32 @@ seconds 1 >/dev/null
 def test_in_an_idle_minute_the_server_is_asked_only_for_a_reason(shell, meanwhile, reviews, prunes):
     steps = shell(f"{STEPS}{meanwhile}; seconds 60")
     assert [steps.count(step) for step in ("review", "prune", "signal")] == [reviews, prunes, 6]
+
+
+LOOKS = """
+mkdir appendonlydir; touch "$MANIFEST"; say() { :; }; free_kilobytes() { echo 1; }
+look_for_hole() { read -r look <&3; echo "${look#unsure}"; }
+me() { echo "$1" >> sent; echo Background; }
+"""
+
+
+@pytest.mark.parametrize(
+    ("before", "looks", "meanwhile", "after"),
+    [
+        ("", "none", ":", []),
+        ("", "unsure", ":", []),
+        ("", "found found", ":", ["rewritten", "BGREWRITEAOF"]),
+        ("", "found none", ":", ["found"]),
+        ("", "found found", "free_kilobytes() { echo 0; }", ["found"]),
+        ("", "found found", "me() { echo ERR; }", ["found"]),
+        ("", "found found", "touch fenced", []),
+        ("found", "unsure", ":", ["found"]),
+        ("found", "none", ":", []),
+        ("rewritten", "found found", ":", ["rewritten"]),
+        ("rewritten", "none", ":", []),
+    ],
+)
+def test_a_hole_is_rewritten_once_after_two_looks(shell, tmp_path, before, looks, meanwhile, after):
+    (tmp_path / "looks").write_text(looks.replace(" ", "\n") + "\n")
+    (tmp_path / "sent").touch()
+    assert shell(f"{LOOKS}{meanwhile}; log_hole={before}; rewrite_log_with_hole 3< looks; echo $log_hole; cat sent") == after

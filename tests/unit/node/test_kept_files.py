@@ -368,3 +368,83 @@ def test_a_blank_node_that_restarts_before_its_first_sync_keeps_nothing(run, inf
     run(f"new_log 1; pin_at_start; review_pin; {meanwhile}", AOF="yes", INFO=info)
     run("new_log 2; review_pin", AOF="yes", INFO=AFTER)
     assert verdicts(tmp_path) == expected
+
+
+UNFOLLOWED = "total_net_repl_input_bytes:0 sync_full:0 sync_partial_ok:0 role:master connected_slaves:0 master_replid:random"
+REPLICA = "role:slave master_replid:old db0:keys=1"
+HANDED_OVER = "handed_over=yes successor=peer"
+NOTES = {
+    # name: what follows the review of a primary in the history `old`, and the note after that
+    "nothing": (":", "old keys 0 none"),
+    "all keys are deleted": (f"INFO='{BEFORE.removesuffix(' db0:keys=1')}'; review_pin", "old empty:95 0 none"),
+    "it becomes a replica": (f"INFO='{REPLICA}'; review_pin", "old keys replica none"),
+    "its primary was promoted": (f"INFO='role:slave {branched_at(70)} db0:keys=1'; review_pin", "new keys replica 70@old"),
+    "a new id that nobody has followed": (f"INFO='{UNFOLLOWED} db0:keys=1'; review_pin", "old keys 0 none"),
+    "the same with other files": (f"new_log 2; INFO='{UNFOLLOWED} db0:keys=1'; review_pin", "random keys 0 none"),
+    "the same without a note": (f"rm $PINNED/note; INFO='{UNFOLLOWED} db0:keys=1'; review_pin", "random keys 0 none"),
+    "the server does not answer": ("INFO=''; review_pin", "old keys 0 none"),
+    "a clean stop": ("pin_at_stop", "old keys final none"),
+    "a clean stop of a replica": (f"INFO='{REPLICA}'; review_pin; pin_at_stop", "old keys replica none"),
+    "a clean stop without a review": ("INFO=''; review_pin; pin_at_stop", "old keys 0 none"),
+    "a handover": (f"{HANDED_OVER}; pin_at_stop", "new keys 0 none"),
+    "a handover to a node that is silent by now": (f"{HANDED_OVER} PRIMARY=''; pin_at_stop", "old keys 0 none"),
+    "a start": ("pin_at_stop; pin_at_start", "old keys 0 none"),
+    "a start with other files": ("new_log 2; pin_at_start", "unknown keys 0 none"),
+    "a start after a restore": ('new_log 2; touch "$DATA/restored"; pin_at_start', "unknown restored 0 none"),
+    "a note of release 0.4": ("echo old keys final > $PINNED/note; pin_at_start", "old keys 0 none"),
+    "a note that is cut short": ("echo old keys > $PINNED/note; pin_at_start", "unknown keys 0 none"),
+}
+
+
+@pytest.mark.parametrize("case", NOTES)
+def test_the_note_on_the_pinned_files(run, case: str) -> None:
+    script, expected = NOTES[case]
+    note = run(f'new_log 1; write 1; review_pin; {script}; cat "$PINNED/note"', AOF="yes")
+    assert note.split() == expected.split()
+
+
+@pytest.mark.parametrize(
+    ("aof", "stop", "history", "expected"),
+    [("yes", HANDED_OVER, "new", "95 0 0 0"), ("no", ":", "old", "0 1100 1100 0"), ("yes", ":", "old", "95 1000 1100 0")],
+    ids=["the successor has everything", "the snapshot has everything", "a log needs no correction"],
+)
+def test_the_record_after_a_clean_stop(run, aof: str, stop: str, history: str, expected: str) -> None:
+    last_run = "new_log 1; write 1; save data; review_pin; sample old 1000; sample old 1100"
+    assert run(f'{last_run}; {stop}; pin_at_stop; cat "$HISTORIES/{history}"', AOF=aof) == expected
+
+
+def test_a_start_keeps_the_newest_50_records(run, tmp_path: Path) -> None:
+    (histories := tmp_path / "histories").mkdir()
+    for number in range(60):
+        (histories / str(number)).touch()
+        os.utime(histories / str(number), (number, number))
+    (histories / "59.reached").touch()
+    run("pin_at_start")
+    assert {path.name for path in histories.iterdir()} == {str(number) for number in range(10, 60)}
+
+
+@pytest.mark.parametrize(
+    ("kilobytes", "free_kb", "with_files"),
+    [
+        ({"a": 10, "b": 50, "c": 20}, "250", {"b", "c"}),
+        ({"a": 50, "b": 10, "c": 20}, "250", {"a", "c"}),
+        ({"a": 10, "b": 20, "c": 50}, "150", {"c"}),
+        ({"a": 10}, "150", {"a"}),
+        ({"a": 10}, "50", set()),
+        ({"a copy": 10, "b copy": 50}, "150", {"b copy"}),
+        ({}, "0", set()),
+    ],
+    ids=["the oldest", "the oldest is the largest", "two", "room for one", "no room", "renamed by a person", "none"],
+)
+def test_a_full_disk_costs_the_oldest_copy_unless_it_is_the_largest(run, kilobytes, free_kb, with_files, tmp_path) -> None:
+    (tmp_path / "dump.rdb").write_bytes(os.urandom(100_000))
+    for name, size in kilobytes.items():
+        (tmp_path / "kept" / name).mkdir(parents=True)
+        (tmp_path / "kept" / name / "dump.rdb").write_bytes(os.urandom(size * 1000))
+    log = run('say() { echo "$*"; }; cd "$DATA"; prune_kept_files', FREE_KB=free_kb)
+    assert {path.parent.name for path in tmp_path.glob("kept/*/dump.rdb")} == with_files
+    assert log.splitlines() == [
+        f"deleted the data files in {tmp_path}/kept/{name}, because only {free_kb} KB are free"
+        for name in sorted(set(kilobytes) - with_files)
+    ]
+    assert (tmp_path / "dump.rdb").exists()

@@ -134,3 +134,37 @@ def test_a_forgotten_node_starts_again_only_with_a_new_configuration(shell, tmp_
 def test_the_title_follows_the_hosts_and_keeps_other_marks(shell):
     files = {"127.0.0.1_CONFIG": f"{title('a,b,c')} stopping"}
     assert shell("review_hosts; HOSTS=b,c; review_hosts", files) == [f"CONFIG SET proc-title-template {title('b,c')} stopping"]
+
+
+FORGOTTEN_DATA_NODE = """KIND=data; last_append_only() { echo $AOF; }; declared_persistence() { echo $PERSISTENT; }
+learn_reach() { echo "asks" $2 "for $1" >&3; }; verdict_on() { echo "lacking 5"; }
+"""
+STOPS_WRITES, JUDGES = ["CLIENT PAUSE 86400000 WRITE", "CONFIG SET shutdown-timeout 0"], ["asks b:1 c:1 for ours"]
+
+
+@pytest.mark.parametrize(
+    ("variables", "saved", "steps", "verdict"),
+    [
+        ("AOF=yes PERSISTENT=yes", "ERR", JUDGES, "lacking 5\n"),
+        ("AOF=no PERSISTENT=no", "ERR", JUDGES, "lacking 5\n"),
+        ("AOF=no PERSISTENT=yes", "OK", JUDGES, "lacking 5\n"),
+        ("AOF=no PERSISTENT=yes", "ERR", [], ""),
+    ],
+    ids=["a log", "a cache", "a snapshot", "the snapshot fails"],
+)
+def test_a_forgotten_data_node_pauses_writes_and_judges_its_files(shell, tmp_path, variables, saved, steps, verdict):
+    files = {"b:1_CONFIG": title("b,c"), "127.0.0.1_INFO": "master_replid:ours", "127.0.0.1_SAVE": saved}
+    assert shell(f"{FORGOTTEN_DATA_NODE}{variables}; stop_if_forgotten", files) == [*STOPS_WRITES, *steps, "stopped"]
+    assert (tmp_path / "verdict").read_text() == verdict
+
+
+@pytest.mark.parametrize(("hosts", "shown", "seconds"), [("a,b,c", "a,b,c", "10"), ("b,c", "b,c", "10"), ("a,b,c", None, "1")])
+def test_a_node_asks_again_soon_only_while_nobody_answers(shell, hosts, shown, seconds):
+    files = {"b:1_CONFIG": title(shown)} if shown else {}
+    assert shell(f"sleep() {{ echo $1; }}; HOSTS={hosts}; stop_if_forgotten", files) == [seconds]
+
+
+def test_a_sentinel_drops_only_the_peer_at_its_own_address(shell):
+    peers = {"127.0.0.1_SENTINEL": "ip\nother\nrunid\nreal\nip\nme\nrunid\nformer"}
+    script = 'SERVICE=main; me() { [ $1 = SENTINEL ] || echo "$*" >&3; ask admin 127.0.0.1 1 "$@"; }; drop_predecessor'
+    assert shell(script, peers) == ["PUBLISH __sentinel__:hello me,-1,former,0,main,127.0.0.1,1,0"]

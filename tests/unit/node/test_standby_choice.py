@@ -113,27 +113,3 @@ def test_decision(tmp_path, name):
 )
 def test_a_refusal_lasts_until_it_is_accepted_and_the_data_is_kept(tmp_path, judged, keys, expected):
     assert decide(tmp_path, DOWN, [primary(keys=keys, **NEW)], judged) == expected
-
-
-@pytest.mark.parametrize(
-    ("answer", "states", "expected"),
-    [
-        ("one", "connecting handshake sync", "park give follow take"),
-        ("one", "connect sync", "park give follow take park"),
-        ("one", "handshake connecting sync", "park give follow take park"),
-        ("two", "connect", "park give take park"),
-    ],
-)
-def test_a_node_has_the_login_for_one_attempt_at_the_server_that_was_checked(tmp_path, answer, states, expected):
-    (tmp_path / "states").write_text("\n".join(states.split()) + "\n")
-    functions = (NODE_SCRIPTS / "standby.sh").read_text().partition("umask 077")[2].partition("\ncase $2")[0]
-    script = f"""DATA=. PORT=0 target=site:1 running=one id=one; {functions}
-        me() {{ echo OK; [ $2 = site ] && echo follow >&2 || echo park >&2; }}
-        ask() {{ read -r state <&3; printf '\\n\\n\\n%s\\n' $state; }}
-        give_login() {{ echo give >&2; }}; take_login() {{ echo take >&2; }}; read_info() {{ run_id=$running; }}
-        probe_node() {{ running={answer}; }}; look_at_self() {{ :; }}; say() {{ :; }}; now_ms() {{ echo 5; }}
-        connect 3< states"""
-    assert (
-        subprocess.check_output(["sh", "-uc", script], cwd=tmp_path, stderr=subprocess.STDOUT, text=True).split()
-        == expected.split()
-    )

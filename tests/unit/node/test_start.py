@@ -1,0 +1,90 @@
+"""The order of a supervisor's steps, and when it empties its volume. The real start.sh runs with stubs of the others."""
+
+import shutil
+import subprocess
+
+import pytest
+
+from topologies.paths import NODE_SCRIPTS
+
+CHECKS = "restrict_data_folder stay_down_if_forgotten remove_leftovers set_aside_files_of_former_node"
+PREPARES = (
+    "set_aside_unused_files repair_cluster_state fail_over_after_crash cut_zero_tail prune_kept_files pin_at_start "
+    "settle_role write_identity"
+)
+OTHER_STEPS = (
+    "write_sentinel_conf start_watcher stop_watcher note_modules hand_over rewrite_field_expiries review_pin_before_stop "
+    "pin_at_stop linger record_heartbeat record_crash close_log_holes set_aside_damaged_files run_job"
+)
+LOAD = f"""
+DATA=$PWD/data RUN=$PWD/run LAST_OFFSET=$PWD/data/last-offset PINNED=pinned WAITING=waiting
+for step in {CHECKS} {PREPARES} {OTHER_STEPS}; do
+    eval "$step() {{ echo $step \\"\\$@\\" >> steps; }}"
+done
+say() {{ :; }}; die() {{ exit 78; }}; await() {{ :; }}; module_arguments() {{ :; }}; dated_server_conf() {{ echo server.conf; }}
+has_left() {{ false; }}; may_load_modules() {{ false; }}; keeps_stale_votes() {{ false; }}
+server_binary() {{ echo "$PWD/server"; }}
+remember() {{ :; }}
+# The server ends only after the supervisor has begun to wait for it.
+wait() {{ true > awaited; command wait "$@"; }}
+"""
+SERVER = """#!/usr/bin/env sh
+trap 'exit $STATUS' TERM
+until [ -e awaited ]; do sleep 0.02; done
+[ "$ENDING" = stop ] || exit "$STATUS"
+kill "$PPID"
+while sleep 0.02; do :; done
+"""
+STARTS = f"{CHECKS} {PREPARES} start_watcher"
+HANDS_OVER = "stop_watcher hand_over rewrite_field_expiries review_pin_before_stop"
+STOPPED = "record_heartbeat clean pin_at_stop linger set_aside_unused_files"
+ELECTS = "stop_watcher fail_over_after_crash record_crash"
+LEFT, NO_HOLE = "has_left() { true; }", "close_log_holes() { false; }"
+CASES = {
+    # name: further definitions, how the server ends, its status, the steps, whether the volume keeps its data
+    "a stop": ("", "stop", 0, f"{STARTS} {HANDS_OVER} {STOPPED}", True),
+    "a stop that fails to save": ("", "stop", 1, f"{STARTS} {HANDS_OVER} linger set_aside_unused_files", True),
+    "a stop with modules": (
+        "may_load_modules() { true; }",
+        "stop",
+        0,
+        f"{STARTS} {HANDS_OVER.replace('hand_over', 'note_modules hand_over')} {STOPPED}",
+        True,
+    ),
+    "a stop after it has left": (LEFT, "stop", 0, f"{STARTS} stop_watcher review_pin_before_stop {STOPPED}", False),
+    "a crash after it has left": (LEFT, "exit", 139, f"{STARTS} {ELECTS} 139", True),
+    "SHUTDOWN": ("", "exit", 0, f"{STARTS} record_heartbeat clean {ELECTS} 0", True),
+    "a crash": (NO_HOLE, "exit", 137, f"{STARTS} {ELECTS} 137", True),
+    "a hole in the log": ("", "exit", 1, f"{STARTS} {ELECTS} 1 close_log_holes", True),
+    "other damage": (NO_HOLE, "exit", 1, f"{STARTS} {ELECTS} 1 set_aside_damaged_files", True),
+    "a sentinel stops": (f"KIND=sentinel; {LEFT}", "stop", 0, f"{CHECKS} write_sentinel_conf", True),
+    "a sentinel crashes": ("KIND=sentinel", "exit", 1, f"{CHECKS} write_sentinel_conf", True),
+    "a sentinel has jobs": (
+        "KIND=sentinel HOSTS=a,b; keeps_stale_votes() { true; }",
+        "exit",
+        0,
+        f"{CHECKS} write_sentinel_conf run_job watch_quorum run_job watch_stale_votes",
+        True,
+    ),
+}
+
+
+@pytest.mark.parametrize("case", CASES)
+def test_the_steps_of_a_run(tmp_path, case):
+    definitions, ending, status, steps, keeps_data = CASES[case]
+    shutil.copy(NODE_SCRIPTS / "start.sh", tmp_path)
+    (tmp_path / "data").mkdir()
+    files = {
+        "node.env": f"export ENDING={ending} STATUS={status}; : ${{KIND:=data}}",
+        "load.sh": LOAD + definitions,
+        "server": SERVER,
+        "data/dump.rdb": "data",
+    }
+    for name, text in files.items():
+        (tmp_path / name).write_text(text)
+        (tmp_path / name).chmod(0o755)
+    command = ["sh", tmp_path / "start.sh", tmp_path]
+    done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False, timeout=60)
+    assert (done.returncode, done.stderr) == (status, "")
+    assert (tmp_path / "steps").read_text().split() == steps.split()
+    assert (tmp_path / "data/dump.rdb").exists() == keeps_data
