@@ -10,7 +10,7 @@ SCRIPT = """
 scripts=$0 config=. TOPOLOGY=$1 PEERS='10.0.0.1 10.0.0.2'
 . "$0/load.sh"
 tick() { :; }
-record_sample() { echo "history $sample_history $1 $sample_bytes"; }
+record_sample() { echo "history $1 $2 $3"; }
 record_offset() { echo "last $1 $2"; }
 run_job() { echo "$*"; }
 { echo samples_per_second:4; cat; } | $2 | record_samples
