@@ -389,6 +389,10 @@ NOTES = {
     "a handover": (f"{HANDED_OVER}; pin_at_stop", "new keys 0 none"),
     "a handover to a node that is silent by now": (f"{HANDED_OVER} PRIMARY=''; pin_at_stop", "old keys 0 none"),
     "a start": ("pin_at_stop; pin_at_start", "old keys 0 none"),
+    "a start with a log that ends before its branch": (
+        'sample old 1000; printf "old keys 0\\n990@parent\\n" > $PINNED/note; true > "$log"; pin_at_start',
+        "old keys 0 950@parent",
+    ),
     "a start with other files": ("new_log 2; pin_at_start", "unknown keys 0 none"),
     "a start after a restore": ('new_log 2; touch "$DATA/restored"; pin_at_start', "unknown restored 0 none"),
     "a note of release 0.4": ("echo old keys final > $PINNED/note; pin_at_start", "old keys 0 none"),

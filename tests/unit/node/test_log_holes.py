@@ -13,7 +13,7 @@ from topologies.servers.resp import packed
 SCRIPT = """
 . "$scripts/data_files.sh"; . "$scripts/kept_files.sh"
 say() { printf '%s\\n' "$*"; }; last_append_only() { echo yes; }
-link_files && commit_pin && close_log_holes && is_pin_current
+link_files && commit_pin one keys 0 none && close_log_holes && is_pin_current
 """
 CHECKER = r"""
 import re, sys

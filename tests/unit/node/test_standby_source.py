@@ -7,10 +7,9 @@ import pytest
 from topologies.paths import NODE_SCRIPTS
 
 VOLUME = """DATA=. RUN=. shared=. TLS_MODE=required TOPOLOGY=standalone log=appendonlydir/log.aof
-    scripts=$0 history=one content=keys received=0 parent=none
     scripts=$0; . "$0/data_files.sh"; . "$0/role.sh"; . "$0/kept_files.sh"; . "$0/standby_source.sh"
     mkdir appendonlydir; echo appendonly yes > server.conf; echo file log.aof seq 1 type i > $MANIFEST; echo clean-5 > $HEARTBEAT
-    touch -d @1000 $log $MANIFEST $HEARTBEAT; link_files; commit_pin"""
+    touch -d @1000 $log $MANIFEST $HEARTBEAT; link_files; commit_pin one keys 0 none"""
 LOADED = "touch users.acl; ln -s users.acl active.acl"
 
 
