@@ -2,81 +2,142 @@
 # hole of zeros, and the file cannot be loaded any more. The server does not count that hole, and a rewrite from its memory removes it.
 # If the server ends before that, the hole is cut out of the file. No write is missing there, because the server has repeated the partial one.
 
+# While the server runs
+
 # is_command_end BYTES: false if the log has that many bytes, and no command ends there.
 is_command_end() {
-    local file left=$1 size
-    for file in $(log_files "$DATA"); do
-        size=$(stat -c %s "$file" 2>/dev/null) || return 0
-        [ "$left" -ge "$size" ] || break
-        left=$((left - size))
+    local position="$1" part size=0
+    for part in $(log_files "$DATA"); do
+        size=$(stat -c %s "$part" 2>/dev/null) || return 0
+        [ "$position" -ge "$size" ] || break
+        position=$((position - size))
     done
-    [ "$left" -ge 2 ] && [ "$left" -lt "${size:-0}" ] || return 0
-    case $(dd if="$file" bs=1 skip=$((left - 2)) count=3 2>/dev/null | tr '\000\r\n' 0RN) in '' | 'RN*' | 'RN#') ;; *) return 1 ;; esac
+    if [ "$position" -lt 2 ] || [ "$position" -ge "$size" ]; then # the beginning of a part, or the end of the log
+        return 0
+    fi
+    # A command ends with CR and LF. The next one begins with an asterisk, and a timestamp with a number sign.
+    case $(dd if="$part" bs=1 skip=$((position - 2)) count=3 2>/dev/null | tr '\000\r\n' 0RN) in
+        '' | 'RN*' | 'RN#') return 0 ;;
+        *) return 1 ;;
+    esac
 }
 
-# `found` or `none`; nothing while the server's count of its log cannot be compared with the files. They are larger than that count if
-# they have a hole, but a busy server outgrows the difference before it answers. Its count then points into the middle of a command.
+# Prints `found` or `none`, and nothing while the server's count of its log cannot be compared with the files.
 look_for_hole() {
     local bytes info counted
     bytes=$(log_bytes "$DATA")
     info=$(ask monitor 127.0.0.1 "$PORT" INFO persistence)
     case $info in
-        *aof_last_write_status:err*) echo none && return ;; # the hole comes with the next write that succeeds
+        *aof_last_write_status:err*) # The hole comes with the next write that succeeds.
+            echo none
+            return 0
+            ;;
         *aof_enabled:1*aof_rewrite_in_progress:0*aof_rewrite_scheduled:0*aof_current_size:*) ;;
-        *) return ;;
+        *) return 0 ;;
     esac
     counted=$(printf '%s\n' "$info" | field aof_current_size)
-    case $info in *aof_base_size:0*) counted=$((counted + $(log_bytes "$DATA" '*.base.*'))) ;; esac # see `note_sample`
-    if [ "$bytes" -le "$counted" ] && is_command_end "$counted"; then echo none; else echo found; fi
-}
-
-# Asks for one rewrite for each hole, when the disk has room for it. It looks twice, because a rewrite may have ended in between.
-# `log_hole` is `found` until then, and `rewritten` until a look finds none.
-rewrite_log_with_hole() {
-    [ -e "$DATA/$MANIFEST" ] && ! is_being_restored || return 0
-    case $(look_for_hole),${log_hole:-} in
-        none,*) log_hole='' && return ;;
-        ,* | found,rewritten) return 0 ;;
+    case $info in
+        *aof_base_size:0*) counted=$((counted + $(log_bytes "$DATA" '*.base.*'))) ;; # see `note_sample`
     esac
+
+    if [ "$bytes" -gt "$counted" ]; then
+        echo found
+    elif ! is_command_end "$counted"; then # A busy server has outgrown the hole before it answered.
+        echo found
+    else
+        echo none
+    fi
+}
+
+has_room_for_rewrite() { [ "$(free_kilobytes)" -gt $(($(log_bytes "$DATA") / 1024)) ]; }
+
+# Asks for one rewrite for each hole, when the disk has room for it.
+# It sets `log_hole`, which is `found` until then, and `rewritten` until a look finds none.
+rewrite_log_with_hole() {
+    local look
+    if [ ! -e "$DATA/$MANIFEST" ] || is_being_restored; then
+        return 0
+    fi
+    look=$(look_for_hole)
+    if [ "$look" = none ]; then
+        log_hole=''
+    fi
+    if [ "$look" != found ] || [ "${log_hole:-}" = rewritten ]; then
+        return 0
+    fi
+
     log_hole=found
-    [ "$(look_for_hole)" = found ] && [ "$(free_kilobytes)" -gt $(($(log_bytes "$DATA") / 1024)) ] || return 0
-    me BGREWRITEAOF | grep -q '^Background' || return 0
-    log_hole=rewritten
-    say "a full disk has left a hole in the append-only file: rewriting it"
+    [ "$(look_for_hole)" = found ] || return 0 # a rewrite may have ended during the first look
+    if has_room_for_rewrite && me BGREWRITEAOF | grep -q '^Background'; then
+        log_hole=rewritten
+        say "a full disk has left a hole in the append-only file: rewriting it"
+    fi
 }
 
-# zeros_at FILE OFFSET: how many zeros stand there before another byte. False if there are none, or nothing follows them.
+# After a failed start
+
+# zeros_at FILE OFFSET: prints how many zeros stand there before another byte. False if there are none, or nothing follows them.
 zeros_at() {
-    local other
-    other=$(tail -c +$(($2 + 1)) "$1" | cmp -l - /dev/zero 2>/dev/null | head -n 1 | sed 's/^ *//; s/ .*//')
-    [ "${other:-0}" -gt 1 ] && echo $((other - 1))
+    local file="$1" offset="$2" first_other
+    # `cmp -l` prints a line for each byte that differs, which begins with its number, counted from 1.
+    first_other=$(tail -c +$((offset + 1)) "$file" | cmp -l - /dev/zero 2>/dev/null | head -n 1 | sed 's/^ *//; s/ .*//')
+    [ "${first_other:-0}" -gt 1 ] || return 1
+    echo $((first_other - 1))
 }
 
-# close_first_hole LOG: false unless zeros stand between two whole commands. Other damage has destroyed writes, so a person must decide.
-# The first original stays in the caller's `aside`. A kill leaves the old or the new file.
-close_first_hole() {
-    local begin zeros closed="$DATA/appendonlydir/temp-closed" pinned="$PINNED/appendonlydir/${1##*/}" readable
-    begin=$(readable_bytes "$1") && [ -n "$begin" ] && zeros=$(zeros_at "$1" "$begin") || return
-    if ! { head -c "$begin" "$1" && tail -c +$((begin + zeros + 1)) "$1"; } 2>/dev/null > "$closed"; then
-        rm -f "$closed"
-        say "${1##*/} may have a hole from a full disk, but there is no room for a copy without it: make room for $(wc -c < "$1") bytes"
+# without_bytes FILE OFFSET COUNT: prints the file without that many bytes at that offset.
+without_bytes() {
+    local file="$1" offset="$2" count="$3"
+    head -c "$offset" "$file" && tail -c +$((offset + count + 1)) "$file"
+}
+
+# write_without_hole LOG OFFSET ZEROS COPY: false unless those zeros stand between two whole commands.
+# Other damage has destroyed writes, so a person must decide.
+write_without_hole() {
+    local log="$1" offset="$2" zeros="$3" copy="$4" readable
+    if ! without_bytes "$log" "$offset" "$zeros" 2>/dev/null > "$copy"; then
+        rm -f "$copy"
+        say "${log##*/} may have a hole from a full disk, but there is no room for a copy without it: make room for $(wc -c < "$log") bytes"
         return 1
     fi
-    readable=$(readable_bytes "$closed")
-    [ "${readable:-0}" -gt "$begin" ] || { rm -f "$closed" && return 1; }
-    touch -r "$1" "$closed" && sync "$closed" || return # its time is the age of this copy of the data
-    [ -n "$aside" ] || aside=$(new_damaged_folder) || return
-    [ -e "$aside/${1##*/}" ] || ln "$1" "$aside/" || return
-    [ ! "$pinned" -ef "$1" ] || ln -f "$closed" "$pinned" || return
-    mv "$closed" "$1" && say "${1##*/} had a hole of $zeros zeros at byte $begin, as after a full disk: it is cut out, and the original is in $aside"
+    readable=$(readable_bytes "$copy")
+    if [ "${readable:-0}" -le "$offset" ]; then
+        rm -f "$copy"
+        return 1
+    fi
+    touch -r "$log" "$copy" || return 1 # its time is the age of this copy of the data
+    sync "$copy"
 }
 
-# Runs after a failed start. True if it has changed a file, so that the next start may succeed.
+# replace_log LOG COPY FOLDER: the first original stays in that folder. A kill leaves the old or the new file.
+replace_log() {
+    local log="$1" copy="$2" folder="$3"
+    local pinned="$PINNED/appendonlydir/${log##*/}"
+    if [ ! -e "$folder/${log##*/}" ]; then
+        ln "$log" "$folder/" || return 1
+    fi
+    if [ "$pinned" -ef "$log" ]; then # or the next start would take the new file for that of a full sync
+        ln -f "$copy" "$pinned" || return 1
+    fi
+    mv "$copy" "$log"
+}
+
+# Cuts the holes out of the log, one at a time. True if it has changed a file, so that the next start may succeed.
 close_log_holes() {
-    local log aside='' has_closed=''
-    [ "$(last_append_only)" = yes ] && aof_checker > /dev/null || return
+    local copy="$DATA/appendonlydir/temp-closed" log offset zeros folder='' has_closed=''
+    [ "$(last_append_only)" = yes ] || return 1
+    aof_checker > /dev/null || return 1
     for log in $(log_files "$DATA" '*.incr.aof'); do
-        while close_first_hole "$log"; do has_closed=yes; done
+        while offset=$(readable_bytes "$log") && [ -n "$offset" ]; do
+            zeros=$(zeros_at "$log" "$offset") || break
+            write_without_hole "$log" "$offset" "$zeros" "$copy" || break
+            if [ -z "$folder" ]; then
+                folder=$(new_damaged_folder) || break
+            fi
+            replace_log "$log" "$copy" "$folder" || break
+            say "${log##*/} had a hole of $zeros zeros at byte $offset, as after a full disk: it is cut out, and the original is in $folder"
+            has_closed=yes
+        done
     done
     [ -n "$has_closed" ]
 }
