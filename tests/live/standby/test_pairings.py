@@ -49,16 +49,16 @@ def test_crashes_and_promotions_in_both_directions_lose_nothing(engine, tmp_path
             assert lost(new.access(), load.ledger) == []
 
 
-STALLED_ATTEMPT = """. "$0"; mkdir -p "$ANSWERS"; has_login=yes judged=- position_before=0
-    look_at_self; disconnect; probe; look_at_self; decide
+STALLED_ATTEMPT = """. "$0"; mkdir -p "$ANSWERS"
+    look_at_self; disconnect "$own_upstream"; probe; look_at_self; choose_step - 0 0 0
     me() {
-        if [ "$*" = "REPLICAOF ${target%:*} ${target#*:}" ]; then
+        if [ "$*" = "REPLICAOF ${step_target%:*} ${step_target#*:}" ]; then
             touch /tmp/stalled
             for _ in $(seq 600); do [ ! -e /tmp/stalled ] || sleep 0.1; done
         fi
         ask admin 127.0.0.1 "$PORT" "$@"
     }
-    act
+    take_step "$step" "$step_target" "$step_evidence"; release_held_data
 """
 """One round of standby.sh that stalls between its last check and the connection, until /tmp/stalled is removed."""
 

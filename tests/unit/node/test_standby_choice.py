@@ -94,9 +94,8 @@ def decide(folder, own, others, judged="-"):
     for name, fields in {"self": own, **{f"site:{number}": node for number, node in enumerate(others, 1)}}.items():
         (folder / name).write_text("".join(f"{field}:{value}\r\n" for field, value in fields.items()))
     nodes = " ".join(f"site:{number}" for number in range(1, len(others) + 1))
-    script = """. "$0"; ANSWERS=$1 SOURCE_NODES=$2 judged=$3 history=one position=500
-        source_offset=600 synced_at=970 asked_at=1000 PROBE_SECONDS=3
-        read_self; position_before=$position; decide; echo $decision; [ $decision != connect ] || echo $target"""
+    script = """. "$0"; ANSWERS=$1 SOURCE_NODES=$2 own_history=one own_position=500 source_offset=600 PROBE_SECONDS=3
+        read_self; choose_step "$3" "$own_position" 970 1000; echo $step; [ $step != connect ] || echo $step_target"""
     command = ["sh", "-uc", script, NODE_SCRIPTS / "standby_choice.sh", folder, nodes, judged]
     return " ".join(subprocess.check_output(command, stderr=subprocess.STDOUT, text=True).split())
 

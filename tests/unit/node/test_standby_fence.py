@@ -6,9 +6,9 @@ import pytest
 
 from topologies.paths import NODE_SCRIPTS
 
-ROUND = """. "$0"; ANSWERS=. SITE=. promoted_at=100 own_role=$1 clients=$2
+ROUND = """. "$0"; ANSWERS=. SITE=. clients=$2
     probe_node() { :; }; sleep() { :; }; say() { :; }; me() { echo "$clients"; }; ask_other_site() { cat > sent; }
-    fence_node other; :"""
+    fence_node other "$1" 100; :"""
 PAUSE = "CLIENT SETNAME promoted-at:100\nCLIENT PAUSE 15000 WRITE\n"
 
 
