@@ -1,6 +1,6 @@
 #!/bin/sh
 # The supervisor of one server: it settles the role, runs the server as its child, and passes the role on when the server stops or crashes.
-# docs/decisions/node-supervisor.md has the states.
+# docs/decisions/node-supervisor.md has the states. Begin to read at the end of this file.
 # usage: start.sh NODE_DIRECTORY [tls] (holds node.env; files that nodes share are in a folder beside it; read-only)
 # shellcheck disable=SC2034 # the scripts of load.sh read these variables
 set -u
@@ -12,16 +12,35 @@ starting_shell=$$ # see `die`
 trap 'exit 78' USR1
 . "$scripts/load.sh"
 
+stopping=''       # `yes` after a signal, or after a crash of the server
+has_left_stack='' # `yes` if the node had left the stack when the signal came
+CANNOT_LOAD=1     # the status of a server that cannot load its data
+
+# Before the server runs
+
 # A core dump holds all data and passwords, and delays the failover until it is written. A kernel that pipes dumps to a program
 # ignores the limit, but not the filter.
 limit_core_dumps() {
-    [ "${CORE_DUMPS:-}" != yes ] || { ulimit -c "$(ulimit -H -c)"; return; }
-    ulimit -c 0 || die "cannot turn core dumps off"
-    echo 0 2>/dev/null > /proc/self/coredump_filter
+    if [ "${CORE_DUMPS:-}" = yes ]; then
+        ulimit -c "$(ulimit -H -c)"
+    else
+        ulimit -c 0 || die "cannot turn core dumps off"
+        echo 0 2>/dev/null > /proc/self/coredump_filter
+    fi
+}
+
+prepare_container() {
+    [ -w "$DATA" ] || die "the data volume $DATA is not writable for user $(id -u); the image must own $DATA as the user that runs the server"
+    umask 077
+    restrict_data_folder
+    mkdir -p "$RUN" || die "cannot create $RUN"
+    limit_core_dumps
+    stay_down_if_forgotten
+    remove_leftovers
+    set_aside_files_of_former_node
 }
 
 prepare_data_node() {
-    server_conf=$(dated_server_conf)
     set_aside_unused_files
     repair_cluster_state
     fail_over_after_crash
@@ -33,49 +52,96 @@ prepare_data_node() {
     rm -f "$LAST_OFFSET"
 }
 
+# While it runs
+
+start_sentinel_jobs() {
+    await 10 tune_sentinel >/dev/null &
+    if [ -n "${HOSTS:-}" ]; then
+        run_job watch_quorum
+    fi
+    if keeps_stale_votes; then
+        run_job watch_stale_votes
+    fi
+}
+
+prepare_stop() {
+    stop_watcher
+    . "$config/node.env" # topology and peers may have changed since the start
+    if may_load_modules; then
+        note_modules
+    fi
+    if has_left; then
+        has_left_stack=yes
+    else
+        hand_over
+        rewrite_field_expiries
+    fi
+    review_pin_before_stop
+}
+
 on_stop() {
     is_signalled=yes
     [ -z "$stopping" ] || return 0
     stopping=yes
     if [ "$KIND" != sentinel ]; then
-        stop_watcher
-        . "$config/node.env" # topology and peers may have changed since the start
-        ! may_load_modules || note_modules
-        if has_left; then left=yes; else hand_over; rewrite_field_expiries; fi
-        review_pin_before_stop
+        prepare_stop
     fi
     kill -TERM "$server" 2>/dev/null
 }
 
+# After it has ended
+
+# The data of a node that has left lives on in the nodes that stayed, and must not come back when the stack grows again.
+empty_volume() {
+    if rm -rf "${DATA:?}"/*; then
+        say "left the stack; the volume is empty"
+    fi
+}
+
 after_stop() {
-    [ "$status" -ne 0 ] || pin_at_stop
+    local status="$1"
+    if [ "$status" -eq 0 ]; then
+        pin_at_stop
+    fi
     rm -f "$LAST_OFFSET"
     linger
     set_aside_unused_files
-    # Its data lives on in the nodes that stayed, and must not come back when the stack grows again.
-    [ -z "$left" ] || { rm -rf "${DATA:?}"/* && say "left the stack; the volume is empty"; }
+    if [ -n "$has_left_stack" ]; then
+        empty_volume
+    fi
 }
 
 after_crash() {
+    local status="$1"
     stopping=yes # there is no server left to hand over
     stop_watcher
     fail_over_after_crash
     record_crash "$status"
-    [ "$status" -ne 1 ] || close_log_holes || set_aside_damaged_files # a server that cannot load its data exits with 1
+    if [ "$status" -eq "$CANNOT_LOAD" ] && ! close_log_holes; then
+        set_aside_damaged_files
+    fi
 }
 
-[ -w "$DATA" ] || die "the data volume $DATA is not writable for user $(id -u); the image must own $DATA as the user that runs the server"
-umask 077
-restrict_data_folder
-mkdir -p "$RUN" || die "cannot create $RUN"
-limit_core_dumps
-stay_down_if_forgotten
-remove_leftovers
-set_aside_files_of_former_node
+after_data_server() {
+    local status="$1"
+    if [ "$status" -eq 0 ]; then
+        record_heartbeat clean
+    fi
+    if [ -n "$stopping" ]; then
+        after_stop "$status"
+    else
+        after_crash "$status"
+    fi
+}
+
+# The run
+
+prepare_container
 if [ "$KIND" = sentinel ]; then
     write_sentinel_conf
     set -- "$(server_binary)" "$DATA/sentinel.conf" --sentinel
 else
+    server_conf=$(dated_server_conf) # it describes the files as the last run left them
     prepare_data_node
     # shellcheck disable=SC2046 # one argument for each word
     set -- "$(server_binary)" "$server_conf" $(module_arguments)
@@ -83,15 +149,12 @@ fi
 remember held continues || die "cannot write to $RUN"
 
 unset starting_shell
-stopping='' left=''
 "$@" &
 server=$!
 trap on_stop TERM INT
 remember server
 if [ "$KIND" = sentinel ]; then
-    await 10 tune_sentinel >/dev/null &
-    [ -z "${HOSTS:-}" ] || run_job watch_quorum
-    ! keeps_stale_votes || run_job watch_stale_votes
+    start_sentinel_jobs
 else
     start_watcher
 fi
@@ -101,11 +164,15 @@ while :; do
     is_signalled=''
     wait "$server"
     status=$?
-    if [ -z "$is_signalled" ] || [ "$status" -le 128 ]; then break; fi
+    if [ -z "$is_signalled" ] || [ "$status" -le 128 ]; then
+        break
+    fi
 done
-[ -z "$stopping" ] || say "stopped with status $status"
+
+if [ -n "$stopping" ]; then
+    say "stopped with status $status"
+fi
 if [ "$KIND" != sentinel ]; then
-    [ "$status" -ne 0 ] || record_heartbeat clean
-    if [ -n "$stopping" ]; then after_stop; else after_crash; fi
+    after_data_server "$status"
 fi
 exit "$status"
