@@ -5,6 +5,7 @@
 . "$scripts/stand_in.sh"
 . "$scripts/blank_member.sh"
 START_ANYWAY=$DATA/start-anyway
+WAITING=$RUN/waiting # why the node waits for a person, or empty; read by topologies/docker/containers/node_containers.py
 PING_BYTES=64   # what the replication stream may carry without a write between two samples
 HELLO_BYTES=256 # the same for each sentinel
 
@@ -376,10 +377,10 @@ await_safe_start() {
             continue
         fi
 
-        # `status` looks for the end of this line, which must stay the last one of the log.
         if [ "$waited" -ge $((2 * FAILOVER_BOUND_SECONDS + PEERS_SECONDS)) ] && [ "$decision" != "$said_advice" ]; then
             said_advice=$decision
             say "no failover after $waited s, and ${decision#*: }; or create $START_ANYWAY to give that data up"
+            echo "${decision#*: }" > "$WAITING"
         fi
         sleep 0.5
         waited=$(($(seconds) - began))
@@ -412,6 +413,7 @@ yield_to_newer_copy() {
     if [ "$kind" != harmless ]; then
         say "this node looks for a newer copy, because ${decision#*: }"
         await_safe_start "$kind" "$least_seconds"
+        true > "$WAITING"
     fi
     rm -f "$START_ANYWAY"
     if [ "$kind" = nameless ]; then

@@ -34,6 +34,7 @@ prepare_container() {
     umask 077
     restrict_data_folder
     mkdir -p "$RUN" || die "cannot create $RUN"
+    true > "$WAITING" # only a supervisor of an earlier release has no such file
     limit_core_dumps
     stay_down_if_forgotten
     remove_leftovers

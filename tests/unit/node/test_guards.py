@@ -15,7 +15,7 @@ STACK=shop NODE=node-1 TOPOLOGY=standalone RESTART=immediate ADDRESS=10.0.0.11 L
 scripts=$0
 . "$0/common.sh"
 for script in role confirm promotion password_login data_files kept_files newer_copy; do . "$0/$script.sh"; done
-DATA=$PWD/data shared=$PWD/shared
+DATA=$PWD/data shared=$PWD/shared WAITING=$PWD/waiting
 """
 
 

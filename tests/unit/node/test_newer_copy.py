@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from topologies.docker.containers.node_containers import WAITS_FOR_A_PERSON
+from topologies.docker.containers.node_containers import READ_WAITING
 from topologies.health.observing.parameters import NEVER_SECONDS, SYNC_DELAY, differing
 from topologies.paths import NODE_SCRIPTS
 
@@ -20,7 +20,7 @@ STACK=shop NODE=node-1 ADDRESS={ME} PORT=6379 LINK_PORT=6379 TLS_MODE=off PEERS=
 TOPOLOGY=sentinel RESTART=immediate SENTINELS='' FAILOVER_BOUND_SECONDS={BOUND_SECONDS}
 for script in common data_files role confirm promotion kept_files history replicas newer_copy blank_member
 do . "$0/$script.sh"; done
-DATA=$PWD/data shared=$PWD HISTORIES=$PWD/data/histories START_ANYWAY=$PWD/data/start-anyway now=0
+DATA=$PWD/data shared=$PWD HISTORIES=$PWD/data/histories START_ANYWAY=$PWD/data/start-anyway WAITING=$PWD/waiting now=0
 ask() {{ cat "$2.$4${{5:+.$5}}" 2>/dev/null; }}
 change() {{ $3 "$1" && echo "sent to $1: $4 ${{5:-}}"; }}
 seconds() {{ echo "$now"; }}
@@ -167,8 +167,11 @@ def test_a_node_that_waits_names_the_ways_out_and_obeys_a_person(node) -> None:
     node.replica(history=UNSEEN)
     last = node.run("yield").stdout.splitlines()[-1].replace(str(node.folder), "")
     assert "`redis-topologies switchover --stack shop --accept-loss`" in last
-    assert last.endswith(WAITS_FOR_A_PERSON)
+    assert last.endswith("create /data/start-anyway to give that data up")
+    read_waiting = READ_WAITING.replace("/tmp/node/", "")  # noqa: S108 - in the container
+    assert node.run(read_waiting).stdout == "waiting yes\n"
     assert node.starts("touch data/start-anyway")
+    assert node.run(read_waiting).stdout == "waiting no\n"
     assert not node.starts(), "the consent is for one start"
 
 

@@ -3,6 +3,8 @@
 A restart sends SIGTERM, so a primary hands over before it stops (topologies/node/handover.sh). Volume, address and name stay.
 """
 
+import logging
+import math
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
@@ -16,6 +18,7 @@ from topologies.docker.images.deployed_image import deployed_image_id
 from topologies.errors import CheckFailed, Unreachable
 from topologies.remedies import Message, Remedy, advised
 from topologies.stack.inventory import Inventory, NodeEntry
+from topologies.util import real_time as time
 
 ANSWER_SECONDS = 60
 """Timeout for a Docker request, on top of the node's stop timeout."""
@@ -27,10 +30,16 @@ LONGEST_SAMPLE_SECONDS = 60.0
 DATA = "/data"
 END = "-- end --"
 TRIES = 3
-WAITS_FOR_A_PERSON = "; or create /data/start-anyway to give that data up"
-"""End of the log of a node that refuses to start because it would destroy data (topologies/node/newer_copy.sh)."""
+READ_WAITING = "if [ -s /tmp/node/waiting ]; then echo waiting yes; elif [ -e /tmp/node/waiting ]; then echo waiting no; fi"
+"""Prints whether a node refuses to start because it would destroy data (topologies/node/newer_copy.sh)."""
+EARLIER_WAITING_LINE = b"; or create /data/start-anyway to give that data up"
+"""A node that release 0.8 or an earlier one has started has no such file. Its log ends like this while it waits."""
+WAITING_POLL_SECONDS = 2.0
+"""Reading that file starts a process in the container, which is too costly for every poll."""
 LOGGED_REMEDIES = (Remedy.UP, Remedy.STATUS, Remedy.TAKEOVER, Remedy.REPAIR_WITH_LOSS)
 _FATAL = "FATAL CONFIG FILE ERROR"
+
+log = logging.getLogger(__name__)
 
 
 def run_script(container: Any, script: str, tries: int = TRIES, **options: Any) -> tuple[int, str]:
@@ -48,6 +57,16 @@ def run_script(container: Any, script: str, tries: int = TRIES, **options: Any) 
     return code, text.removesuffix(END).strip()
 
 
+def is_waiting(container: Any, printed: str) -> bool:
+    """Whether a running node waits for a person, by what READ_WAITING has printed in it. Raises docker's APIError."""
+    lines = printed.splitlines()
+    if "waiting yes" in lines:
+        return True
+    if "waiting no" in lines:
+        return False
+    return EARLIER_WAITING_LINE in container.logs(tail=1)
+
+
 class Containers:
     """The containers of one stack, on all its Docker hosts. All errors are Unreachable or CheckFailed."""
 
@@ -55,6 +74,7 @@ class Containers:
         self._stop_seconds = inventory.declared.limits.stop_timeout_seconds
         self.inventory = inventory
         self._restarts: dict[str, int] = {}
+        self._not_waiting_at: dict[str, float] = {}
         self._engines = StackEngines(inventory, self._stop_seconds + ANSWER_SECONDS)
 
     def inspect(self, node: NodeEntry) -> dict[str, Any] | None:
@@ -201,14 +221,29 @@ class Containers:
             state, count = found["State"], int(found["RestartCount"])
             failed = count - self._restarts.setdefault(node.name, count) >= FAILED_STARTS
             failed |= count >= FAILED_STARTS and state["Status"] == "restarting" and ran_seconds(state) < SHORT_RUN_SECONDS
-            if failed or state["Status"] == "exited" or self.waits_for_a_person(node):
+            if failed or state["Status"] == "exited" or self._poll_waiting(node):
                 return advised(f"{node.name} does not start: ", self.last_words(node))
         return None
 
+    def _poll_waiting(self, node: NodeEntry) -> bool:
+        if time.monotonic() - self._not_waiting_at.get(node.name, -math.inf) < WAITING_POLL_SECONDS:
+            return False
+        if self.waits_for_a_person(node):
+            return True
+        self._not_waiting_at[node.name] = time.monotonic()
+        return False
+
     def waits_for_a_person(self, node: NodeEntry) -> bool:
         """Whether a former primary starts no server, because a replica may have newer data and nobody has promoted it."""
-        found = self.inspect(node)
-        return found is not None and found["State"]["Status"] == "running" and WAITS_FOR_A_PERSON in self._log(node, 1)
+        try:
+            container = self._engines.of(node).containers.get(node.container)
+            if container.status != "running":
+                return False
+            _, printed = run_script(container, READ_WAITING)
+            return is_waiting(container, printed)
+        except APIError as error:  # it may have stopped just now
+            log.info("whether %s waits for a person is unknown: %s", node.name, error)
+            return False
 
     def last_words(self, node: NodeEntry) -> Message:
         """The state of the container and the end of its log, with the advice that the node's scripts give there."""
@@ -222,10 +257,10 @@ class Containers:
     def _log(self, node: NodeEntry, lines: int) -> str:
         """The end of a node's log, or why it cannot be read."""
         try:
-            log: bytes = self._engines.of(node).api.logs(node.container, tail=lines)
+            tail: bytes = self._engines.of(node).api.logs(node.container, tail=lines)
         except APIError as error:
             return f"it cannot be read: {error.explanation or error}"
-        return log.decode(errors="replace")
+        return tail.decode(errors="replace")
 
 
 def like(found: Mapping[str, Any], pattern: NodeEntry, node: NodeEntry, network: str, label: str) -> dict[str, Any]:

@@ -10,7 +10,7 @@ from docker.errors import DockerException, NotFound
 
 from topologies.docker.containers import owned_objects
 from topologies.docker.containers.container import ContainerDescription, FolderMissing, Mount, run_container
-from topologies.docker.containers.node_containers import DATA, WAITS_FOR_A_PERSON, run_script
+from topologies.docker.containers.node_containers import DATA, READ_WAITING, is_waiting, run_script
 from topologies.docker.engine.stack_engines import StackEngines
 from topologies.docker.volumes.volume_files import VOLUME_READER
 from topologies.errors import ToolkitError
@@ -96,10 +96,10 @@ def _read_files(engine: Any, inventory: Inventory, node: NodeEntry) -> Volume:
     """Raises NotFound without the node's container. Only that keeps the volume from being removed, and then created anew."""
     container = engine.containers.get(node.container)
     if container.status == "running":
-        code, printed = run_script(container, _READ)
+        code, printed = run_script(container, f"{_READ}\n{READ_WAITING}")
         if code != 0:
             raise ToolkitError(printed)
-        return replace(parse_volume(printed), is_waiting=WAITS_FOR_A_PERSON.encode() in container.logs(tail=1))
+        return replace(parse_volume(printed), is_waiting=is_waiting(container, printed))
     reader = ContainerDescription(
         image=container.attrs["Image"],
         command=["sh", "-c", _READ],

@@ -2,12 +2,14 @@
 
 from collections.abc import Iterable
 from datetime import UTC, datetime, timedelta
+from types import SimpleNamespace
 from typing import Any, cast
 
 import pytest
 
 from tests.unit.observations import foreign, formed, identifier, inventory_of, observed, replicated, silent, with_line
-from topologies.docker.containers.node_containers import Containers, share_of
+from topologies.docker.containers import node_containers
+from topologies.docker.containers.node_containers import END, Containers, share_of
 from topologies.errors import Unreachable
 from topologies.health.observing.observation import NodeState
 from topologies.operations.converge.silent_nodes import SILENT_SECONDS, SilentNodes, given_up
@@ -169,26 +171,49 @@ def test_the_share_of_a_processor_is_what_was_used_between_two_readings() -> Non
     assert share_of({"read": "2026-01-01T10:00:02Z", "cpu_stats": {}, "precpu_stats": {}}) is None
 
 
-@pytest.mark.parametrize("topology", ["replication", "cluster"])
-def test_a_node_that_waits_for_a_person_ends_the_wait(topology: str) -> None:
-    inventory = inventory_of(topology)
-    log = "no failover after 0 s, and 10.0.0.9 still holds data: promote it; or create /data/start-anyway to give that data up"
-
-    class Waiting(Containers):
-        def __init__(self) -> None:
-            self._restarts = {}
-            self.inventory = inventory
-
-        def inspect(self, _node: NodeEntry) -> dict[str, Any]:
-            return {"State": {"Status": "running", "Running": True}, "RestartCount": 0}
-
-        def _log(self, _node: NodeEntry, _lines: int) -> str:
-            return log
-
-    reason = Waiting().gave_up([inventory.data_nodes[0]]) or ""
-    assert "still holds data: promote it" in str(reason)
+WAITING_LOG = (
+    b"no failover after 0 s, and 10.0.0.9 still holds data: promote it; or create /data/start-anyway to give that data up"
+)
 
 
-def test_nobody_waits_for_a_node_whose_container_was_removed(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(Containers, "inspect", lambda _self, _node: None)
-    assert "`redis-topologies up --stack shop`" in Containers(CLUSTER).gave_up([CLUSTER.node(REPLICA)]).text
+def containers_with(status: str, printed: str, log: bytes) -> tuple[Containers, list[str]]:
+    """Containers that all print this for a script, and the list of the scripts that they have run."""
+    scripts = []
+
+    def exec_run(command):
+        scripts.append(command[-1])
+        return SimpleNamespace(exit_code=0, output=f"{printed}\n{END}".encode())
+
+    container = SimpleNamespace(status=status, exec_run=exec_run, logs=lambda **_: log)
+    inspection = {"State": {"Status": status}, "RestartCount": 0}
+    api = SimpleNamespace(inspect_container=lambda _: inspection, logs=lambda *_, **__: log)
+    engine = SimpleNamespace(api=api, containers=SimpleNamespace(get=lambda _: container))
+    containers = Containers(inventory_of("replication"))
+    containers._engines = SimpleNamespace(of=lambda _: engine)
+    return containers, scripts
+
+
+@pytest.mark.parametrize(
+    ("status", "printed", "log", "gives_up"),
+    [
+        ("running", "waiting yes", WAITING_LOG, True),
+        ("running", "waiting yes", b"a later line", True),
+        ("running", "waiting no", WAITING_LOG, False),
+        ("running", "", WAITING_LOG, True),
+        ("running", "", b"Ready to accept connections", False),
+        ("paused", "waiting yes", WAITING_LOG, False),
+    ],
+    ids=["it waits", "whatever it logs", "the log is from its last run", "release 0.8 waits", "release 0.8 runs", "frozen"],
+)
+def test_a_node_that_waits_for_a_person_ends_the_wait(status: str, printed: str, log: bytes, gives_up: bool) -> None:
+    containers, _ = containers_with(status, printed, log)
+    reason = containers.gave_up(containers.inventory.data_nodes[:1])
+    assert (log.decode() in str(reason)) == gives_up
+
+
+def test_a_poll_starts_a_process_in_a_silent_node_every_two_seconds(monkeypatch) -> None:
+    containers, scripts = containers_with("running", "waiting no", b"")
+    for now in (10.0, 11.0, 11.9, 12.0, 13.0):
+        monkeypatch.setattr(node_containers, "time", SimpleNamespace(monotonic=lambda now=now: now))
+        containers.gave_up(containers.inventory.data_nodes[:1])
+    assert len(scripts) == 2
