@@ -253,7 +253,8 @@ def test_a_crash_and_a_handover_with_busybox(create, held, engine, topology, tmp
 
 @in_rotation_on_redis
 @pytest.mark.parametrize(
-    ("release", "topology"), [("0.4", "replication"), ("0.4", "cluster"), ("0.5", "sentinel"), ("0.7", "sentinel")]
+    ("release", "topology"),
+    [("0.4", "replication"), ("0.4", "cluster"), ("0.5", "sentinel"), ("0.7", "sentinel"), ("0.8", "cluster")],
 )
 def test_running_nodes_of_earlier_releases_get_the_current_supervisor(create, release, topology, tmp_path_factory, monkeypatch):
     folder = check_out(RELEASES[release], tmp_path_factory.mktemp("release")) / "topologies/node"

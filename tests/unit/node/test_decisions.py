@@ -1,4 +1,4 @@
-"""One table of cases for each decision of a node's start and of its election. test_confirm.py has those of confirm.sh."""
+"""One table of cases for each decision of the supervisor. test_confirm.py has those of confirm.sh."""
 
 import subprocess
 
@@ -296,3 +296,50 @@ def test_whether_a_node_asks_for_votes(voters, quorum, verdict):
 )
 def test_whether_votes_that_were_asked_for_at_10000_ms_give_a_mandate(votes, quorum, verdict):
     assert verdict_of("decide_by_votes", "\n".join(votes), 10000, QUORUM=quorum) == verdict
+
+
+@pytest.mark.parametrize(
+    ("copies", "decided_copies", "free_kb", "verdict"),
+    [
+        (3, 3, 300, "keep"),
+        (4, 1, 400, "delete-decided"),
+        (9, 0, 900, "keep"),
+        (3, 1, 299, "delete-decided"),
+        (3, 0, 299, "delete-undecided"),
+        (1, 0, 100, "keep"),
+        (1, 0, 99, "delete-undecided"),
+    ],
+)
+def test_which_kept_copy_is_deleted_beside_100_kb_of_live_files(copies, decided_copies, free_kb, verdict):
+    assert verdict_of("decide_on_pruning", copies, decided_copies, free_kb, 100) == verdict
+
+
+@pytest.mark.parametrize(
+    ("had_save_points", "was_persistent", "is_persistent", "verdict"),
+    [
+        ("yes", "no", "no", "leave"),
+        ("", "yes", "no", "leave"),
+        ("", "", "no", "leave"),
+        ("", "no", "yes", "set-aside-silently"),
+        ("no", "no", "yes", "set-aside-silently"),
+        ("no", "yes", "no", "set-aside"),
+        ("no", "", "no", "set-aside"),
+        ("no", "yes", "yes", "leave"),
+    ],
+)
+def test_whether_a_snapshot_without_a_log_is_outdated(had_save_points, was_persistent, is_persistent, verdict):
+    assert verdict_of("decide_on_snapshot_without_log", had_save_points, was_persistent, is_persistent) == verdict
+
+
+@pytest.mark.parametrize(
+    ("last_written", "has_save_points", "verdict"),
+    [
+        ("no-manifest", "no", "leave"),
+        ("snapshot", "yes", "leave"),
+        ("manifest", "", "leave"),
+        ("snapshot", "no", "set-aside"),
+        ("manifest", "no", "set-aside-silently"),
+    ],
+)
+def test_whether_a_snapshot_beside_a_log_is_outdated(last_written, has_save_points, verdict):
+    assert verdict_of("decide_on_snapshot_beside_log", last_written, has_save_points) == verdict

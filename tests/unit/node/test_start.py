@@ -88,3 +88,22 @@ def test_the_steps_of_a_run(tmp_path, case):
     assert (done.returncode, done.stderr) == (status, "")
     assert (tmp_path / "steps").read_text().split() == steps.split()
     assert (tmp_path / "data/dump.rdb").exists() == keeps_data
+
+
+CALLED_BY_EARLIER_RELEASES = (
+    "say stop_watcher may_load_modules note_modules has_left hand_over rewrite_field_expiries review_pin review_pin_before_stop "
+    "pin_at_stop linger set_aside_unused_files record_heartbeat record_crash close_log_holes set_aside_damaged_files "
+    "fail_over_after_crash was_primary now_ms end_forked_children is_offset_current is_first_crash briefly find_successor "
+    "elect_successor forget_offset"
+)
+
+
+def test_a_running_supervisor_of_an_earlier_release_finds_its_functions_and_keeps_its_own():
+    """It loads the current scripts when it stops, and goes on in its own start.sh."""
+    script = f"""scripts=$0 server=7 status=7 stopping=7 left=7; command() {{ :; }}; . "$0/load.sh"
+        echo $server $status $stopping $left
+        for name in {CALLED_BY_EARLIER_RELEASES} on_stop after_stop after_crash; do
+            type $name >/dev/null 2>&1 || echo $name
+        done"""
+    printed = subprocess.check_output(["sh", "-uc", script, NODE_SCRIPTS], text=True)
+    assert printed.split() == ["7"] * 4 + ["on_stop", "after_stop", "after_crash"]
