@@ -3,6 +3,7 @@
 #
 # A function named decide_… reads only its arguments and the settings in capitals, and prints "VERDICT: REASON".
 # Its caller acts on ${decision%%: *}, which is the verdict, and logs ${decision#*: }, which is the reason.
+# $(…) starts a process. So a function that runs every second or during a failover returns its results in variables, which its comment names.
 DATA=/data
 RUN=/tmp/node # markers of one run: /tmp is empty when a container starts
 
@@ -11,13 +12,23 @@ say() { printf '%s start.sh[%s]: %s\n' "$(date -u +%H:%M:%S)" "$NODE" "$*"; }
 # In $(…) or a pipe, `exit` ends only a subshell. So until the server runs, the supervisor is told to exit too.
 die() {
     say "$*" >&2
-    [ -z "${starting_shell:-}" ] || kill -USR1 "$starting_shell"
+    if [ -n "${starting_shell:-}" ]; then
+        kill -USR1 "$starting_shell"
+    fi
     exit 78
 }
 
-server_binary() { command -v redis-server || command -v valkey-server || die "the image has neither redis-server nor valkey-server"; }
+server_binary() {
+    if ! command -v redis-server && ! command -v valkey-server; then
+        die "the image has neither redis-server nor valkey-server"
+    fi
+}
 
-client_binary() { command -v redis-cli || command -v valkey-cli || die "the image has neither redis-cli nor valkey-cli"; }
+client_binary() {
+    if ! command -v redis-cli && ! command -v valkey-cli; then
+        die "the image has neither redis-cli nor valkey-cli"
+    fi
+}
 
 # A new volume gets the mode of the image's /data, which is 1777 in Valkey's. With data.folder, all users of the host reach it.
 restrict_data_folder() {
@@ -46,11 +57,13 @@ seconds() { echo $(($(now_ms) / 1000)); }
 
 # await SECONDS CONDITION…: false if the condition does not hold within that time.
 await() {
-    local until_ms=$(($(now_ms) + $1 * 1000)) polls=0
+    local limit_ms=$(($1 * 1000)) polls=0
+    local until_ms=$(($(now_ms) + limit_ms))
     shift
     until "$@"; do
         [ "$(now_ms)" -lt "$until_ms" ] || return 1
-        if [ $((polls += 1)) -le 25 ]; then sleep 0.02; else sleep 0.1; fi
+        polls=$((polls + 1))
+        if [ "$polls" -le 25 ]; then sleep 0.02; else sleep 0.1; fi
     done
 }
 
@@ -68,18 +81,28 @@ send() {
 # While TLS is being switched off, some nodes no longer offer it, so plaintext is tried next.
 # A command that timed out may have arrived, so it is not sent again. The `timeout` of busybox ends with 143, others with 124.
 ask() {
-    local user="$1" to="$2" at="$3"
+    local user="$1" host="$2" port="$3"
     shift 3
-    case $to in
+    case $host in
         127.0.0.1) ;;
-        *:*) at=$((${to#*:} - ${TLS_PORT_OFFSET:-1})) to=${to%:*} ;;
-        *) [ -z "${PORT_BASE:-}" ] || at=$((PORT_BASE + ${to##*.})) ;;
+        *:*)
+            port=$((${host#*:} - ${TLS_PORT_OFFSET:-1}))
+            host=${host%:*}
+            ;;
+        *)
+            if [ -n "${PORT_BASE:-}" ]; then
+                port=$((PORT_BASE + ${host##*.}))
+            fi
+            ;;
     esac
     if [ -n "${TLS:-}" ]; then
-        send "$user" "$to" $((at + ${TLS_PORT_OFFSET:-1})) --tls --cacert "$shared/ca.crt" "$@"
-        case $?,$TLS_MODE in 0,* | 124,* | 143,* | *,required) return 0 ;; esac
+        send "$user" "$host" $((port + ${TLS_PORT_OFFSET:-1})) --tls --cacert "$shared/ca.crt" "$@"
+        case $? in
+            0 | 124 | 143) return 0 ;;
+        esac
+        [ "$TLS_MODE" != required ] || return 0
     fi
-    send "$user" "$to" "$at" "$@"
+    send "$user" "$host" "$port" "$@"
     return 0
 }
 me() { ask admin 127.0.0.1 "$PORT" "$@"; }
@@ -105,7 +128,10 @@ change() {
     } | reply_seconds=4 ask admin "$target" "$target_port" --pipe | grep -q "^errors: 0, replies: $(($# + 1))\$"
 }
 
-is_fresh() { [ $(($(now_ms) - $1)) -lt "$CHECK_MS" ]; }
+is_fresh() {
+    local since_ms="$1"
+    [ $(($(now_ms) - since_ms)) -lt "$CHECK_MS" ]
+}
 
 # await_connection NODE PORT OPENED_MS: true when that node lists the connection that `change` opened then.
 await_connection() {
@@ -130,16 +156,26 @@ has_flag() {
 }
 
 # is_among WORD WORDS
-is_among() { case " $2 " in *" $1 "*) ;; *) return 1 ;; esac; }
+is_among() {
+    local word="$1" words="$2"
+    case " $words " in
+        *" $word "*) return 0 ;;
+        *) return 1 ;;
+    esac
+}
 
 count_words() {
+    local words="$1"
     # shellcheck disable=SC2086 # one argument for each word
-    set -- $1
+    set -- $words
     echo $#
 }
 
 # how_many LINES: counts the lines that are not empty.
-how_many() { printf '%s\n' "$1" | grep -c .; }
+how_many() {
+    local lines="$1"
+    printf '%s\n' "$lines" | grep -c .
+}
 
 # remember VARIABLE…: saves variables of the start for a watcher that is started again later. No value may contain a single quote.
 remember() {
@@ -149,42 +185,59 @@ remember() {
 
 # field NAME: the value of "NAME:value" in an INFO text on standard input.
 field() {
-    local name value
+    local wanted="$1" name value
     tr -d '\r' | while IFS=: read -r name value; do
-        [ "$name" = "$1" ] && printf '%s\n' "$value" && break
+        if [ "$name" = "$wanted" ]; then
+            printf '%s\n' "$value"
+            break
+        fi
     done
 }
 
 # replace FILE TEXT: writes the file completely or not at all, also when the disk is full or the power fails. With half a file the server would
 # have neither its role nor its users.
 replace() {
-    { printf '%s\n' "$2" > "$1.new" && [ -s "$1.new" ]; } || die "cannot write $1: is the disk full?"
-    sync "$1.new" 2>/dev/null || : # a custom image may have a `sync` that takes no file
-    mv "$1.new" "$1" || die "cannot write $1: is the disk full?"
+    local file="$1" text="$2"
+    if ! printf '%s\n' "$text" > "$file.new" || [ ! -s "$file.new" ]; then
+        die "cannot write $file: is the disk full?"
+    fi
+    sync "$file.new" 2>/dev/null || : # a custom image may have a `sync` that takes no file
+    mv "$file.new" "$file" || die "cannot write $file: is the disk full?"
 }
 
 # whole_lines FILE: without the zeros and the unfinished last line that a crash may leave.
-whole_lines() { { tr -d '\000' < "$1"; echo; } | sed '$d'; }
+whole_lines() {
+    local file="$1"
+    { tr -d '\000' < "$file"; echo; } | sed '$d'
+}
 
 # in_present_subnet FILE: prints a server's configuration with its addresses moved to the stack's subnet, which `down` and `up` can change.
 # The last part of each address stays the same. The address that the server announced shows the former subnet.
 in_present_subnet() {
-    local former
-    former=$(sed -nE 's/^(replica-announce-ip|sentinel announce-ip) "?([0-9.]+)\.[0-9]+"?$/\2/p' "$1" | tail -n 1)
-    whole_lines "$1" | sed "s/ ${former:-${ADDRESS%.*}}\./ ${ADDRESS%.*}./"
+    local file="$1" former
+    former=$(sed -nE 's/^(replica-announce-ip|sentinel announce-ip) "?([0-9.]+)\.[0-9]+"?$/\2/p' "$file" | tail -n 1)
+    whole_lines "$file" | sed "s/ ${former:-${ADDRESS%.*}}\./ ${ADDRESS%.*}./"
 }
 
 certificate_lines() {
-    [ "$TLS_MODE" = off ] || printf 'tls-cert-file %s/tls.pem\ntls-key-file %s/tls.pem\n' "$config" "$config"
+    if [ "$TLS_MODE" != off ]; then
+        printf 'tls-cert-file %s/tls.pem\ntls-key-file %s/tls.pem\n' "$config" "$config"
+    fi
 }
 
 # The process title: the stack and node, whether it is closed for a restore (topologies/servers/closed_for_restore.py),
 # which hosts the stack has (forgotten.sh), and which replication history its files hold completely (kept_files.sh).
 identity() {
     printf '%s redis-topologies:%s/%s' '{title} {listen-addr} {server-mode}' "$STACK" "$NODE"
-    [ ! -s "$DATA/fenced" ] || printf ' closed-for-restore:%s' "$(head -n 1 "$DATA/fenced")"
-    [ -z "${HOSTS:-}" ] || printf ' hosts:%s' "$HOSTS"
-    [ -z "${continues:-}" ] || printf ' continues:%s' "$continues"
+    if [ -s "$DATA/fenced" ]; then
+        printf ' closed-for-restore:%s' "$(head -n 1 "$DATA/fenced")"
+    fi
+    if [ -n "${HOSTS:-}" ]; then
+        printf ' hosts:%s' "$HOSTS"
+    fi
+    if [ -n "${continues:-}" ]; then
+        printf ' continues:%s' "$continues"
+    fi
 }
 
 client=$(client_binary)
