@@ -5,14 +5,20 @@
 end_earlier_loops() {
     local server supervisor process loops='' title
     server=$(me INFO server | field process_id)
-    supervisor=$(sed -n 's/^PPid:[[:space:]]*//p' "/proc/$server/status") && [ -n "$supervisor" ] || return
+    supervisor=$(sed -n 's/^PPid:[[:space:]]*//p' "/proc/$server/status")
+    [ -n "$supervisor" ] || return 1
     title=$(tr '\000' ' ' < "/proc/$supervisor/cmdline")
     for process in /proc/[0-9]*; do
-        [ "$process" = "/proc/$supervisor" ] || [ "$(tr '\000' ' ' 2>/dev/null < "$process/cmdline")" != "$title" ] ||
+        [ "$process" != "/proc/$supervisor" ] || continue
+        if [ "$(tr '\000' ' ' 2>/dev/null < "$process/cmdline")" = "$title" ]; then # a subshell of the supervisor
             loops="$loops ${process#/proc/}"
+        fi
     done
     # Asked after the list was made: a stop that begins later has no process in it.
-    is_settled && [ ! -e "$RUN/watcher" ] && mkdir -p "$RUN" || return
+    if ! is_settled || [ -e "$RUN/watcher" ]; then
+        return 1
+    fi
+    mkdir -p "$RUN" || return 1
     # shellcheck disable=SC2086 # one argument for each process
     kill $loops 2>/dev/null
     echo finished > "$RUN/complete_start"
@@ -38,6 +44,11 @@ take_over_supervisor() {
     . "$scripts/load.sh"
     mkdir -p "$RUN" && stop_watcher
     # shellcheck disable=SC2034 # that supervisor ends its own loop by this id, which another process may have by now
-    [ ! -e "$RUN/variables" ] || watcher=''
-    alive || { fail_over_after_crash; exit; }
+    if [ -e "$RUN/variables" ]; then
+        watcher=''
+    fi
+    if ! alive; then
+        fail_over_after_crash
+        exit
+    fi
 }

@@ -17,51 +17,84 @@ umask 077
 # What this check starts outlives it, and so writes to the container's log.
 log=/proc/1/fd/1
 [ -w "$log" ] || log=/dev/null
-restart_watcher() {
-    . "$scripts/load.sh"
-    . "$RUN/variables"
-    { say "$1" && start_watcher; } >> "$log" 2>&1
-}
 
 # For a server that was started with core dumps: its dump then holds none of its memory.
-if [ "${CORE_DUMPS:-}" != yes ]; then
-    for pid in $(server_processes); do echo 0 2>/dev/null > "/proc/$pid/coredump_filter"; done
-fi
+empty_dump_filters() {
+    local pid
+    for pid in $(server_processes); do
+        echo 0 2>/dev/null > "/proc/$pid/coredump_filter"
+    done
+}
 
-restrict_data_folder 2>/dev/null # the start has logged why it fails
+check_answer() {
+    local answer
+    answer=$(ask monitor 127.0.0.1 "$PORT" PING)
+    case $answer in
+        PONG | LOADING* | MASTERDOWN*) return 0 ;;
+    esac
+    echo "no answer to PING: ${answer:-nothing}"
+    return 1
+}
 
-! is_forgotten || { echo "the stack has forgotten this host" && exit 1; }
-answer=$(ask monitor 127.0.0.1 "$PORT" PING)
-case $answer in
-    PONG | LOADING* | MASTERDOWN*) ;;
-    *) echo "no answer to PING: ${answer:-nothing}" && exit 1 ;;
-esac
-if [ "$KIND" = sentinel ]; then
-    tune_sentinel || exit
+check_sentinel() {
+    tune_sentinel || return 1
     server=$(server_processes)
-    task_state watch_quorum
-    if [ -n "${HOSTS:-}" ] && [ "$state" != running ]; then
+    read_task watch_quorum
+    if [ -n "${HOSTS:-}" ] && [ "$task_state" != running ]; then
         . "$scripts/load.sh"
         run_job watch_quorum >> "$log" 2>&1
     fi
-    ! keeps_stale_votes || run_job watch_stale_votes >> "$log" 2>&1
-    exit 0
-fi
+    if keeps_stale_votes; then
+        run_job watch_stale_votes >> "$log" 2>&1
+    fi
+    return 0
+}
 
-if [ ! -e "$RUN/variables" ]; then
+restart_watcher() {
+    local reason="$1"
+    . "$scripts/load.sh"
+    . "$RUN/variables"
+    { say "$reason" && start_watcher; } >> "$log" 2>&1
+}
+
+adopt_node_without_watcher() {
     . "$scripts/load.sh"
     . "$scripts/earlier_release.sh"
-    ! end_earlier_loops || restart_watcher "this node was started by an earlier release: starting the watcher of the current one"
-    exit 0
+    if end_earlier_loops; then
+        restart_watcher "this node was started by an earlier release: starting the watcher of the current one"
+    fi
+    return 0
+}
+
+check_watcher() {
+    . "$RUN/variables"
+    read_task record_offsets # This wakes a sampler that was stopped. The watcher waits for it, and so cannot do that.
+    read_task watcher
+    if [ "$task_state" = dead ]; then
+        restart_watcher "the watcher has died: starting it again"
+        echo "the watcher had died"
+        return 1
+    elif [ "$task_state" = running ] && [ "${watched_with:-}" != "$(scripts_checksum)" ]; then
+        . "$scripts/earlier_release.sh"
+        end_earlier_watcher
+        restart_watcher "the scripts have changed: starting the watcher of the current ones"
+    fi
+}
+
+if [ "${CORE_DUMPS:-}" != yes ]; then
+    empty_dump_filters
 fi
-. "$RUN/variables"
-task_state record_offsets # the watcher waits for it, and so cannot wake it
-task_state watcher
-if [ "$state" = dead ]; then
-    restart_watcher "the watcher has died: starting it again"
-    echo "the watcher had died" && exit 1
-elif [ "$state" = running ] && [ "${watched_with:-}" != "$(scripts_checksum)" ]; then
-    . "$scripts/earlier_release.sh"
-    end_earlier_watcher
-    restart_watcher "the scripts have changed: starting the watcher of the current ones"
+restrict_data_folder 2>/dev/null # the start has logged why it fails
+
+if is_forgotten; then
+    echo "the stack has forgotten this host"
+    exit 1
+elif ! check_answer; then
+    exit 1
+elif [ "$KIND" = sentinel ]; then
+    check_sentinel
+elif [ ! -e "$RUN/variables" ]; then
+    adopt_node_without_watcher
+else
+    check_watcher
 fi

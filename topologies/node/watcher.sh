@@ -5,77 +5,100 @@
 # shellcheck disable=SC2034 # sampler.sh and health.sh read the variables
 TASKS='complete_start allow_rewrites allow_promotion_when_synced record_offsets'
 
-# task_state NAME: sets `state` to new, running, dead or finished, and `pid`. It also wakes a process that somebody has stopped.
-task_state() {
-    read -r pid 2>/dev/null < "$RUN/$1" || pid=new
-    case $pid in
-        new | finished) state=$pid ;;
-        *)
-            read -r _ _ state _ 2>/dev/null < "/proc/$pid/stat" || state=Z
-            if [ "$state" != Z ] && kill -CONT "$pid" 2>/dev/null; then state=running; else state=dead; fi
-            ;;
-    esac
+# read_task NAME: sets `task_state` to new, running, dead or finished, and `task_pid`. It also wakes a process that somebody has stopped.
+read_task() {
+    local name="$1" process_state
+    read -r task_pid 2>/dev/null < "$RUN/$name" || task_pid=new
+    if [ "$task_pid" = new ] || [ "$task_pid" = finished ]; then
+        task_state=$task_pid
+    elif ! read -r _ _ process_state _ 2>/dev/null < "/proc/$task_pid/stat"; then
+        task_state=dead
+    elif [ "$process_state" != Z ] && kill -CONT "$task_pid" 2>/dev/null; then
+        task_state=running
+    else
+        task_state=dead
+    fi
 }
 
 keep_running() {
-    local state pid
-    task_state "$1"
-    case $state in
-        running | finished) return ;;
-        dead) # `wait` does not know the tasks of an earlier watcher, so they run once more
-            wait "$pid" 2>/dev/null && echo finished > "$RUN/$1" && return
-            say "the task $1 has died: starting it again"
+    local task="$1"
+    read_task "$task"
+    case $task_state in
+        running | finished) return 0 ;;
+        dead)
+            if wait "$task_pid" 2>/dev/null; then # `wait` does not know the tasks of an earlier watcher, so they run once more
+                echo finished > "$RUN/$task" && return 0
+            fi
+            say "the task $task has died: starting it again"
             ;;
     esac
-    "$1" &
-    echo $! > "$RUN/$1"
+    "$task" &
+    echo $! > "$RUN/$task"
 }
 
-# run_job FUNCTION [ARGUMENT]: in the background, unless it runs already or the node is stopping.
+# run_job FUNCTION [ARGUMENT…]: in the background, unless it runs already with the same first argument, or the node is stopping.
 run_job() {
-    local state pid
-    task_state "$1${2:-}"
-    case $state in running) return ;; dead) wait "$pid" 2>/dev/null ;; esac
-    ! has_finished watcher || return 0
+    local job="$1${2:-}"
+    read_task "$job"
+    case $task_state in
+        running) return 0 ;;
+        dead) wait "$task_pid" 2>/dev/null ;;
+    esac
+    if has_finished watcher; then
+        return 0
+    fi
     "$@" < /dev/null &
-    echo $! > "$RUN/$1${2:-}"
+    echo $! > "$RUN/$job"
 }
 
 has_finished() {
-    local pid
-    read -r pid 2>/dev/null < "$RUN/$1" && [ "$pid" = finished ]
+    local name="$1" pid
+    read -r pid 2>/dev/null < "$RUN/$name" && [ "$pid" = finished ]
 }
 
-# end_task NAME [SUCCESSOR]: the second word takes the place of its process id.
+# end_task NAME [STATE]: afterwards it counts as `new`, or has that state.
 end_task() {
-    local state pid
-    task_state "$1"
-    echo "${2:-new}" > "$RUN/$1"
-    [ "$state" != running ] || kill "$pid"
+    local name="$1" next_state="${2:-new}"
+    read_task "$name"
+    echo "$next_state" > "$RUN/$name"
+    if [ "$task_state" = running ]; then
+        kill "$task_pid"
+    fi
 }
 
 # Between its rounds it waits for the sampler, which either wakes it or dies. That must be its own child.
+# The sampler sends its signals to `watcher_pid`.
 run_watcher() {
     local task has_modules='' watcher_pid sampler_pid is_woken
     read -r watcher_pid _ < /proc/self/stat
     trap 'is_woken=yes' WINCH
     trap 'is_woken=yes has_news=yes' URG
-    ! may_load_modules || has_modules=yes
+    if may_load_modules; then
+        has_modules=yes
+    fi
     end_task record_offsets
-    for task in $TASKS; do keep_running "$task"; done
+    for task in $TASKS; do
+        keep_running "$task"
+    done
     while alive; do
         read -r sampler_pid < "$RUN/record_offsets"
         is_woken=''
         wait "$sampler_pid" 2>/dev/null
-        [ -n "$is_woken" ] || sleep 1
+        if [ -z "$is_woken" ]; then # the sampler has died
+            sleep 1
+        fi
         command . "$config/node.env" # a node may get peers
         for task in $TASKS; do
-            [ "$task,$is_woken" = record_offsets,yes ] || keep_running "$task"
+            if [ "$task" != record_offsets ] || [ -z "$is_woken" ]; then # a sampler that has just signalled is alive
+                keep_running "$task"
+            fi
         done
         review_files
         review_hosts
         resume_standby_jobs
-        [ -z "$has_modules" ] || review_modules
+        if [ -n "$has_modules" ]; then
+            review_modules
+        fi
     done
 }
 
