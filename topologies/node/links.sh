@@ -6,102 +6,197 @@ SILENCE_SECONDS=15 # an idle primary pings every 10 s
 LEASE_MS=4000      # longer than a round of `yield_to`
 REDIALLING=$RUN/redialling # holds the server's repl-timeout while that is lowered
 
-# note_link NAME VALUE: takes each line of `INFO persistence replication`, and sets the caller's variables. `linked` has the addresses
-# that this node hears from, `lagging` the replicas that it has not heard from lately, and `followed` its primary.
+# The links in the last sample. Only `note_link` sets these variables.
+link_heard=''   # the addresses that this node hears from
+link_lagging='' # the replicas that it has not heard from lately
+link_primary='' # the address that it follows
+
+# note_link NAME VALUE: takes each line of `INFO persistence replication`.
 note_link() {
-    local address lag
-    case $1:$2 in
-        loading:*) linked='' lagging='' followed='' ;; # the first line
-        master_host:*) followed=$2 ;;
-        master_link_status:up) linked=$followed ;;
-        master_last_io_seconds_ago:*) [ "$2" -le "$SILENCE_SECONDS" ] || linked='' ;;
+    local name="$1" value="$2" address lag
+    case $name:$value in
+        loading:*) link_heard='' link_lagging='' link_primary='' ;; # the first line
+        master_host:*) link_primary=$value ;;
+        master_link_status:up) link_heard=$link_primary ;;
+        master_last_io_seconds_ago:*)
+            if [ "$value" -gt "$SILENCE_SECONDS" ]; then
+                link_heard=''
+            fi
+            ;;
         slave[0-9]*:ip=[0-9]*,state=online,*) # nodes of a standby announce a name
-            address=${2#ip=} lag=${2##*,lag=}
-            if [ "${lag%%,*}" -lt "$LAG_SECONDS" ]; then linked="$linked ${address%%,*}"; else lagging="$lagging ${address%%,*}"; fi
+            address=${value#ip=}
+            lag=${value##*,lag=}
+            if [ "${lag%%,*}" -lt "$LAG_SECONDS" ]; then
+                link_heard="$link_heard ${address%%,*}"
+            else
+                link_lagging="$link_lagging ${address%%,*}"
+            fi
             ;;
     esac
 }
 
-# For each sample.
-tend_links() {
-    local peer
-    if [ "$role" = master ]; then
-        for peer in $lagging; do is_among "$peer" "$linked" || ! is_among "$peer" "$PEERS" || run_job reconnect_replica "$peer"; done
-        [ "$TOPOLOGY" != sentinel ] || for peer in $PEERS; do is_among "$peer" "$linked" || run_job yield_to "$peer"; done
-    fi
-    if [ -e "$REDIALLING" ] || { [ -z "$linked" ] && [ -n "$followed" ] && is_among "$followed" "$PEERS"; }; then run_job redial_primary; fi
-    [ -n "$linked" ] || [ -z "${HOSTS:-}" ] || run_job stop_if_forgotten
+# A replica that has connected again may be listed twice.
+has_only_lagging_link() {
+    local peer="$1"
+    is_among "$peer" "$link_lagging" && ! is_among "$peer" "$link_heard"
 }
 
-# kinship PEER: `successor` if it is a primary that was promoted from the caller's `history`, `rival` for any other confirmed primary.
-# A rival counts only once this node has been primary for as long as a failover takes. Until then sentinels may name its predecessor.
+has_lost_its_primary() {
+    if [ -n "$link_heard" ] || [ -z "$link_primary" ]; then
+        return 1
+    fi
+    is_among "$link_primary" "$PEERS"
+}
+
+# tend_links ROLE HISTORY TERM_SECONDS: starts the jobs for which a sample shows a reason.
+# The node has had that role and that replication id for TERM_SECONDS.
+tend_links() {
+    local role="$1" history="$2" term_seconds="$3" peer
+    if [ "$role" = master ]; then
+        for peer in $link_lagging; do
+            if has_only_lagging_link "$peer" && is_among "$peer" "$PEERS"; then
+                run_job reconnect_replica "$peer"
+            fi
+        done
+    fi
+    if [ "$role" = master ] && [ "$TOPOLOGY" = sentinel ]; then
+        for peer in $PEERS; do
+            if ! is_among "$peer" "$link_heard"; then
+                run_job yield_to "$peer" "$history" "$term_seconds"
+            fi
+        done
+    fi
+    if [ -e "$REDIALLING" ] || has_lost_its_primary; then
+        run_job redial_primary
+    fi
+    if [ -z "$link_heard" ] && [ -n "${HOSTS:-}" ]; then
+        run_job stop_if_forgotten
+    fi
+}
+
+# The job `yield_to`
+
+# kinship PEER HISTORY PRIMARY_SECONDS: prints `successor` if it is a primary that was promoted from this node's history, and `rival`
+# for any other confirmed primary. False if it is neither.
 kinship() {
-    case $(ask admin "$1" "$PORT" INFO replication) in
+    local peer="$1" history="$2" primary_seconds="$3"
+    case $(ask admin "$peer" "$PORT" INFO replication) in
         *role:master*"master_replid2:$history"*) echo successor ;;
-        *role:master*) [ "$primary_seconds" -ge "$FAILOVER_BOUND_SECONDS" ] && [ "$(peer_view "$1")" = "primary:$1" ] && echo rival ;;
-        *) false ;;
+        *role:master*)
+            # Until this node has been primary for as long as a failover takes, sentinels may name its predecessor.
+            [ "$primary_seconds" -ge "$FAILOVER_BOUND_SECONDS" ] || return 1
+            [ "$(peer_view "$peer")" = "primary:$peer" ] || return 1
+            echo rival
+            ;;
+        *) return 1 ;;
     esac
 }
 
-is_still_primary() { case $(me INFO replication) in *role:master*"master_replid:$history"*) ;; *) return 1 ;; esac; }
+is_still_primary() {
+    local history="$1"
+    case $(me INFO replication) in
+        *role:master*"master_replid:$history"*) return 0 ;;
+        *) return 1 ;;
+    esac
+}
 
-# deposing_views PEER KINSHIP: the views of the sentinels, and `paused` if writes are. That takes the word of one sentinel for a
-# successor, and of most for a rival. A silent sentinel does not delay it.
+# deposing_views PEER KINSHIP: prints the views of the sentinels, and `paused` if it has paused writes. That takes the word of one
+# sentinel for a successor, and of most for a rival. A silent sentinel does not delay it.
 deposing_views() {
-    local view needed=1
-    # shellcheck disable=SC2086 # counts the words
-    [ "$2" = successor ] || needed=$(set -- $SENTINELS; echo $(($# / 2 + 1)))
+    local peer="$1" kin="$2" view needed=1
+    if [ "$kin" != successor ]; then
+        needed=$(($(count_words "$SENTINELS") / 2 + 1))
+    fi
     sentinel_views 0 | while read -r view; do
         echo "$view"
-        case $2,$view in successor,busy | *",$1") ;; *) continue ;; esac
-        [ $((needed -= 1)) -ne 0 ] || { me CLIENT PAUSE "$LEASE_MS" WRITE >/dev/null && echo paused; }
+        case $kin,$view in
+            successor,busy | *",$peer") needed=$((needed - 1)) ;;
+            *) continue ;;
+        esac
+        if [ "$needed" -eq 0 ]; then
+            me CLIENT PAUSE "$LEASE_MS" WRITE >/dev/null
+            echo paused
+        fi
     done
 }
 
-may_follow() { is_primary "$successor" && is_still_primary; }
+has_paused() {
+    local views="$1"
+    case $views in
+        *paused*) return 0 ;;
+        *) return 1 ;;
+    esac
+}
 
-# yield_to PEER: a primary that has stalled or was cut off may have been replaced by a replica that has left it. Sentinels would tell it
-# only after 8 s or more. It follows in the second round, so that a planned switchover can end in its own way.
+may_follow() {
+    local successor="$1" history="$2"
+    is_primary "$successor" && is_still_primary "$history"
+}
+
+# yield_to PEER HISTORY PRIMARY_SECONDS: a primary that has stalled or was cut off may have been replaced by a replica that has left it.
+# Sentinels would tell it only after 8 s or more.
 yield_to() {
-    local successor="$1" reply_seconds=1 kin views='' named=''
-    while has_finished complete_start && [ ! -e "$DATA/fenced" ] && kin=$(kinship "$1") && is_still_primary; do
-        views=$(deposing_views "$1" "$kin")
-        if [ "$(majority_of "$views")" != "$1" ]; then
-            named=''
-            case $views in *paused*) sleep 0.1 ;; *) break ;; esac
-        elif [ -z "$named" ]; then
-            named=yes
+    local peer="$1" history="$2" primary_seconds="$3" reply_seconds=1 kin views='' was_named=''
+    while has_finished complete_start && [ ! -e "$DATA/fenced" ]; do
+        kin=$(kinship "$peer" "$history" "$primary_seconds") || break
+        is_still_primary "$history" || break
+        views=$(deposing_views "$peer" "$kin")
+        if [ "$(majority_of "$views")" != "$peer" ]; then
+            was_named=''
+            has_paused "$views" || break
+            sleep 0.1
+        elif [ -z "$was_named" ]; then # It follows in the second round, so that a planned switchover can end in its own way.
+            was_named=yes
             sleep 1
-        elif ! has_finished watcher && set_role 127.0.0.1 may_follow "$1 $LINK_PORT"; then
-            say "the sentinels have replaced this node with $1: following it"
+        elif has_finished watcher; then # The node is stopping.
+            break
+        elif set_role 127.0.0.1 "may_follow $peer $history" "$peer $LINK_PORT"; then
+            say "the sentinels have replaced this node with $peer: following it"
         else
             break
         fi
     done
-    case $views in *paused*) [ "$(role_of 127.0.0.1)" != slave ] || me CLIENT UNPAUSE >/dev/null ;; esac # a pause holds replication up
+    if has_paused "$views" && [ "$(role_of 127.0.0.1)" = slave ]; then # a pause holds replication up
+        me CLIENT UNPAUSE >/dev/null
+    fi
     sleep 0.25
 }
 
+# The job `reconnect_replica`
+
+# is_lagging PEER: asks the server again.
 is_lagging() {
+    local peer="$1"
     me INFO replication | tr -d '\r' | {
-        local name value linked='' lagging=''
-        while IFS=: read -r name value; do note_link "$name" "$value"; done
-        is_among "$1" "$lagging" && ! is_among "$1" "$linked"
+        local name value link_heard='' link_lagging=''
+        while IFS=: read -r name value; do
+            note_link "$name" "$value"
+        done
+        has_only_lagging_link "$peer"
     }
 }
 
-trusts_its_link() { case $(ask admin "$1" "$PORT" INFO replication | tr '\r\n' '  ') in *"master_host:$ADDRESS "*status:up*) ;; *) return 1 ;; esac; }
+trusts_its_link() {
+    local peer="$1"
+    case $(ask admin "$peer" "$PORT" INFO replication | tr '\r\n' '  ') in
+        *"master_host:$ADDRESS "*status:up*) return 0 ;;
+        *) return 1 ;;
+    esac
+}
 
 # reconnect_replica PEER: after an outage, TCP waits for up to as long again before it retries. So a replica that answers on a new
 # connection, and still does not report on its link, is told to open another one. It continues from its offset.
 reconnect_replica() {
-    local reply_seconds=1
-    await 5 trusts_its_link "$1" || return
+    local peer="$1" reply_seconds=1
+    await 5 trusts_its_link "$peer" || return 1
     sleep 1.2
-    is_lagging "$1" && [ "$(ask admin "$1" "$PORT" CLIENT KILL TYPE master)" = 1 ] &&
-        say "$1 answers, but its replication link has been silent for $LAG_SECONDS s or more: it connects again"
+    if is_lagging "$peer" && [ "$(ask admin "$peer" "$PORT" CLIENT KILL TYPE master)" = 1 ]; then
+        say "$peer answers, but its replication link has been silent for $LAG_SECONDS s or more: it connects again"
+    fi
     sleep 1
 }
+
+# The job `redial_primary`
 
 link_state() { ask monitor 127.0.0.1 "$PORT" ROLE | sed -n 4p; }
 
@@ -113,19 +208,26 @@ restore_timeout() {
     [ "$(me CONFIG SET repl-timeout "$seconds")" = OK ] && rm "$REDIALLING"
 }
 
-# TCP repeats an unanswered attempt to connect ever more rarely. When the primary answers again, a short timeout makes the server begin
-# anew. No command does that in all topologies.
+# A short timeout makes the server give up its attempt to connect, and begin anew. No command does that in all topologies.
+lower_timeout_briefly() {
+    local seconds
+    seconds=$(me CONFIG GET repl-timeout | grep -x '[0-9][0-9]*') || return 1
+    echo "$seconds" > "$REDIALLING" || return 1
+    me CONFIG SET repl-timeout 1 >/dev/null
+    await 3 has_connected
+    restore_timeout
+}
+
+# TCP repeats an unanswered attempt to connect ever more rarely. So the server makes a new one when its primary answers again.
 redial_primary() {
     # shellcheck disable=SC2034 # `send` reads it
-    local reply_seconds=1 seconds
-    while restore_timeout && [ "$(link_state)" = connecting ]; do
-        is_primary "$followed" || { sleep 0.1 && continue; }
-        if ! has_connected && seconds=$(me CONFIG GET repl-timeout | grep -x '[0-9][0-9]*') && echo "$seconds" > "$REDIALLING"; then
-            me CONFIG SET repl-timeout 1 >/dev/null
-            await 3 has_connected
-            restore_timeout
+    local reply_seconds=1
+    while restore_timeout && ! has_connected; do
+        if is_primary "$link_primary"; then
+            has_connected || lower_timeout_briefly
+            break
         fi
-        break
+        sleep 0.1
     done
     sleep 1
 }

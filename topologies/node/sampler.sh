@@ -40,44 +40,61 @@ sample_replication() {
     done
 }
 
-# Its variables are the sample, as the functions that it calls and their jobs read it.
+# Reads the lines of the samples from standard input. A sample ends with its offset, and each login begins with `samples_per_second`.
 record_samples() {
-    local separators name value now ticked='' noted='' role='' history='' term='' since=0 primary_seconds=0
-    # shellcheck disable=SC2034 # links.sh reads them
-    local linked='' lagging='' followed=''
+    local separators name value now ticked_at='' role='' history='' term='' term_began_at=0 term_seconds=0
     separators=$(printf ':\r')
     while IFS=$separators read -r name value _; do
         case $name in
             role) role=$value ;;
             master_replid) history=$value ;;
-            master_repl_offset | samples_per_second) IFS=. read -r now _ < /proc/uptime ;;
         esac
-        case $name,$PEERS in
-            master_repl_offset,?*)
-                note_sample "$name" "$value"
-                [ "$term" = "$role $history" ] || term="$role $history" since=$now
-                primary_seconds=$((now - since))
-                [ "$role" != master ] || record_offset "$history" "$value" "$primary_seconds"
-                ;;
-            master_repl_offset, | samples_per_second,*) ;;
-            *) note_sample "$name" "$value"; note_link "$name" "$value"; continue ;;
-        esac
-        [ "$name" = samples_per_second ] || tend_links
-        [ "$now" = "$ticked" ] || { ticked=$now && tick; }
+        if [ "$name" != master_repl_offset ] && [ "$name" != samples_per_second ]; then
+            note_sample "$name" "$value"
+            note_link "$name" "$value"
+            continue
+        fi
+
+        IFS=. read -r now _ < /proc/uptime
+        if [ "$name" = master_repl_offset ] && [ -n "$PEERS" ]; then
+            note_sample "$name" "$value"
+            if [ "$term" != "$role $history" ]; then
+                term="$role $history"
+                term_began_at=$now
+            fi
+            term_seconds=$((now - term_began_at))
+            if [ "$role" = master ]; then
+                record_offset "$history" "$value" "$term_seconds"
+            fi
+        fi
+        if [ "$name" = master_repl_offset ]; then
+            tend_links "$role" "$history" "$term_seconds"
+        fi
+        if [ "$now" != "$ticked_at" ]; then
+            ticked_at=$now
+            tick "$role $history $link_heard $sample_bytes $sample_saves $sample_skipped"
+        fi
     done
 }
 
-# Once a second, unless the server hangs. The two signals harm no other process that may have the watcher's id by now.
+# tick SUMMARY: runs once a second, unless the server hangs. It wakes the watcher, and tells it whether the summary of the sample is
+# another than `last_summary`. The two signals harm no other process that may have the watcher's id by now.
 tick() {
-    local sample="$role $history $linked ${sample_bytes:-} ${sample_saves:-} ${sample_skipped:-}"
+    local summary="$1"
     command . "$config/node.env"
     record_heartbeat crash
-    if [ "$sample" = "$noted" ]; then kill -WINCH "$watcher_pid"; else noted=$sample && kill -URG "$watcher_pid"; fi
+    if [ "$summary" = "${last_summary:-}" ]; then
+        kill -WINCH "$watcher_pid"
+    else
+        last_summary=$summary
+        kill -URG "$watcher_pid"
+    fi
 }
 
 # Through a named pipe, so that the task dies with any of its processes.
 record_offsets() {
-    rm -f "$RUN/samples" && mkfifo "$RUN/samples" || return
+    rm -f "$RUN/samples" || return 1
+    mkfifo "$RUN/samples" || return 1
     { sample_replication | condense > "$RUN/samples"; } 2>/dev/null &
     record_samples < "$RUN/samples" 2>/dev/null
     return 1

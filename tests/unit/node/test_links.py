@@ -11,13 +11,13 @@ scripts=$0 config=. PATH=$PATH:$PWD
 . "$0/load.sh"
 DATA=. RUN=. REDIALLING=redialling FORGOTTEN=forgotten LAST_VERDICT=verdict
 NODE=node-1 STACK=shop KIND=sentinel TOPOLOGY=sentinel ADDRESS=me PORT=1 LINK_PORT=1 SENTINELS='s1 s2 s3' FAILOVER_BOUND_SECONDS=9
-HOST=a HOSTS=a,b,c OTHERS='peer@b:1 @c:1' history=ours primary_seconds=100 followed=peer server=$$
+HOST=a HOSTS=a,b,c OTHERS='peer@b:1 @c:1' history=ours primary_seconds=100 link_primary=peer server=$$
 sleep() { [ "$1" != 0.1 ] || exit; }
 kill() { echo stopped; }
 say() { :; }
 await() { :; }
 sentinel_views() { printf '%s\\n' $VIEWS; }
-set_role() { "$2" && echo "follow $3" && echo slave > 127.0.0.1_ROLE && rm 127.0.0.1_INFO; }
+set_role() { $2 "$1" && echo "follow $3" && echo slave > 127.0.0.1_ROLE && rm 127.0.0.1_INFO; }
 ask() { # replies are in files named after the node and the command
     case "$4 ${5:-}" in 'CLIENT '* | 'CONFIG SET') shift 3 && echo "$*" >&3 && echo OK ;; *) cat "$2_$4" 2>/dev/null ;; esac
 }
@@ -67,7 +67,7 @@ YIELDS = {
 @pytest.mark.parametrize("case", YIELDS)
 def test_a_primary_gives_way_only_to_a_node_that_the_sentinels_have_promoted(shell, case):
     variables, files, expected = YIELDS[case]
-    assert shell(f"{variables}; yield_to peer", PRIMARY | files) == expected
+    assert shell(f"{variables}; yield_to peer $history $primary_seconds", PRIMARY | files) == expected
 
 
 DIALLING = {"127.0.0.1_ROLE": "slave\npeer\n1\nconnecting", "127.0.0.1_CONFIG": "repl-timeout\n90"}

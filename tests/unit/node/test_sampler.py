@@ -12,7 +12,7 @@ scripts=$0 config=. TOPOLOGY=$1 PEERS='10.0.0.1 10.0.0.2'
 tick() { :; }
 record_sample() { echo "history $1 $2 $3"; }
 record_offset() { echo "last $1 $2"; }
-run_job() { echo "$*"; }
+run_job() { echo $1 ${2:-}; }
 { echo samples_per_second:4; cat; } | $2 | record_samples
 """
 FIRST, SECOND = "10.0.0.1", "10.0.0.2"
