@@ -7,7 +7,8 @@ withholding_lines() { printf 'repl-diskless-sync yes\nrepl-diskless-sync-max-rep
 
 allow_copies() {
     local diskless most delay
-    diskless=$(declared_value repl-diskless-sync) most=$(declared_value repl-diskless-sync-max-replicas)
+    diskless=$(declared_value repl-diskless-sync)
+    most=$(declared_value repl-diskless-sync-max-replicas)
     delay=$(declared_value repl-diskless-sync-delay)
     me CONFIG SET repl-diskless-sync "${diskless:-yes}" repl-diskless-sync-max-replicas "${most:-0}" repl-diskless-sync-delay "${delay:-0}" >/dev/null
 }
@@ -16,38 +17,60 @@ allow_copies() {
 waiting_replicas() {
     local peer
     for peer in $(me INFO replication | sed -n 's/^slave[0-9]*:ip=\([^,]*\),.*/\1/p' | sort -u); do
-        case " $PEERS " in *" $peer "*) echo "$peer" ;; esac
+        if is_among "$peer" "$PEERS"; then
+            echo "$peer"
+        fi
     done
 }
 
 # replace_predecessor NODES ID WAITED_SECONDS: has the best replica of that primary promoted, if one has been in sync since its start.
 replace_predecessor() {
-    local successor
-    successor=$(first_copy "$(copy_views "$(printf '%s\n' "$1" | replicas_of "$2")")" synced) || return
-    [ "$3" -gt 0 ] || say "$successor holds the data of the primary that had this address, and is asked to take over"
-    take_over_unelected "$successor" "$3" || change "$successor" "$PORT" follows_me 'CLUSTER FAILOVER FORCE'
+    local nodes="$1" predecessor_id="$2" waited="$3" successor
+    successor=$(first_copy "$(copy_views "$(printf '%s\n' "$nodes" | replicas_of "$predecessor_id")")" synced) || return 1
+    if [ "$waited" -le 0 ]; then
+        say "$successor holds the data of the primary that had this address, and is asked to take over"
+    fi
+    if ! take_over_unelected "$successor" "$waited"; then
+        change "$successor" "$PORT" follows_me 'CLUSTER FAILOVER FORCE'
+    fi
 }
 
-# True when no replica of a predecessor waits for a copy, and none can come later: this node has joined the cluster, and is a replica, or
-# has got slots, or knows an owner for all of them. Sets the caller's `orphaned_at` when it first finds such a replica.
-has_a_place() {
-    local own line peer nodes followed
-    own=$(me CLUSTER NODES)
-    line=$(printf '%s\n' "$own" | grep myself) || return
+# tend_orphans OWN_ID: true if a replica waits for a copy although it follows another id, and then has its predecessor replaced.
+# It sets `orphaned_at` when it first finds such a replica.
+tend_orphans() {
+    local own_id="$1" peer nodes followed_id now
     for peer in $(waiting_replicas); do
         nodes=$(ask admin "$peer" "$PORT" CLUSTER NODES)
-        followed=$(printf '%s\n' "$nodes" | grep myself,slave | cut -d ' ' -f 4)
-        [ "$followed" != "${line%% *}" ] || continue
-        [ -z "$followed" ] || replace_predecessor "$nodes" "$followed" $(($(seconds) - ${orphaned_at:=$(seconds)}))
-        return 1
+        followed_id=$(printf '%s\n' "$nodes" | grep myself,slave | cut -d ' ' -f 4)
+        [ "$followed_id" != "$own_id" ] || continue
+        if [ -n "$followed_id" ]; then
+            now=$(seconds)
+            orphaned_at=${orphaned_at:-$now}
+            replace_predecessor "$nodes" "$followed_id" $((now - orphaned_at))
+        fi
+        return 0
     done
-    [ "$(how_many "$own")" -gt 1 ] || return
-    case $line in *myself,slave* | *connected\ [0-9]*) ;; *) [ "$(me CLUSTER INFO | field cluster_slots_assigned)" = 16384 ] ;; esac
+    return 1
+}
+
+# True when no replica of a predecessor waits for a copy, and none can come later.
+has_a_place() {
+    local nodes own_line
+    nodes=$(me CLUSTER NODES)
+    own_line=$(printf '%s\n' "$nodes" | grep myself) || return 1
+    if tend_orphans "${own_line%% *}"; then
+        return 1
+    fi
+    [ "$(how_many "$nodes")" -gt 1 ] || return 1 # it has not joined the cluster
+    case $own_line in
+        *myself,slave*) return 0 ;;
+        *connected\ [0-9]*) return 0 ;; # It has got slots.
+        *) [ "$(me CLUSTER INFO | field cluster_slots_assigned)" = 16384 ] ;;
+    esac
 }
 
 # Runs beside the server until the delay is as declared. Convergence sets it sooner (topologies/operations/converge/cluster.py).
 withhold_copies() {
-    local orphaned_at=''
     while alive; do
         case $(me CONFIG GET repl-diskless-sync-delay | tail -n 1) in
             "$NEVER_SECONDS") has_a_place && allow_copies ;;

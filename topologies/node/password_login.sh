@@ -46,7 +46,13 @@ allow_password_login() {
     while alive; do
         case $(restore_state),$is_set in
             open,yes) return 0 ;;
-            open,) has_password_login || return 0; set_default_user && is_set=yes && continue ;;
+            open,)
+                has_password_login || return 0
+                if set_default_user; then
+                    is_set=yes
+                    continue
+                fi
+                ;;
             closed,*)
                 if is_default_off; then return 0; fi
                 lock_default_out
