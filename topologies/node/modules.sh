@@ -4,7 +4,10 @@ BY_HAND=$DATA/modules-loaded-by-hand
 
 declared_modules() { printf '%s\n' "${MODULES:-}" | tr ',' '\n'; }
 
-is_declared() { declared_modules | cut -d ' ' -f 1 | grep -qxF "$1"; }
+is_declared() {
+    local path="$1"
+    declared_modules | cut -d ' ' -f 1 | grep -qxF "$path"
+}
 
 # What the server's command line needs. During an upgrade, a container with the former image may lack a declared module.
 module_arguments() {
@@ -13,7 +16,11 @@ module_arguments() {
     { declared_modules; modules_by_hand; } | while read -r path arguments; do
         # So that DUMP, and with it every move of slots, keeps compaction rules (topologies/spec/modules/known.py).
         case $path in *timeseries.so) arguments="$arguments DEUBG_FORCE_RULE_DUMP enable" ;; esac
-        if [ -f "$path" ]; then echo "--loadmodule $path $arguments"; elif [ -n "$path" ]; then say "there is no module $path" >&2; fi
+        if [ -f "$path" ]; then
+            echo "--loadmodule $path $arguments"
+        elif [ -n "$path" ]; then
+            say "there is no module $path" >&2
+        fi
     done
 }
 
@@ -21,7 +28,8 @@ module_arguments() {
 # So the program itself is searched for it. The bus is reachable only in the stack's own network.
 bus_arguments() {
     local option=cluster-bus-port-protected-mode
-    if [ "$TOPOLOGY" = cluster ] && ! grep -q "^$option " "$shared/declared.conf" && grep -qF "$option" "$(server_binary)"; then
+    [ "$TOPOLOGY" = cluster ] || return 0
+    if ! grep -q "^$option " "$shared/declared.conf" && grep -qF "$option" "$(server_binary)"; then
         echo "--$option no"
     fi
 }
@@ -30,7 +38,9 @@ modules_by_hand() {
     local path arguments
     [ -s "$BY_HAND" ] || return 0
     while read -r path arguments; do
-        is_declared "$path" && continue
+        if is_declared "$path"; then
+            continue
+        fi
         say "$path was loaded by hand, on this node alone; name it in engine.modules" >&2
         echo "$path $arguments"
     done < "$BY_HAND"
@@ -47,9 +57,11 @@ note_modules() {
     done > "$BY_HAND.new" && mv "$BY_HAND.new" "$BY_HAND"
 }
 
-# One step of the watcher.
+# One step of the watcher. It remembers the last list in `noted_modules`.
 review_modules() {
     local loaded
     loaded=$(me INFO modules)
-    [ "$loaded" = "${noted_modules:-}" ] || { note_modules && noted_modules=$loaded; }
+    if [ "$loaded" != "${noted_modules:-}" ] && note_modules; then
+        noted_modules=$loaded
+    fi
 }

@@ -3,28 +3,33 @@ LONGEST_TILT_MS=30000 LONGEST_REDIAL_MS=15000 LONGEST_PING_MS=1000 # the server'
 SHORTEST_REDIAL_MS=2000
 SHORTEST_PING_MS=500 # it promotes no replica whose INFO is older than five such periods, and asks once a second
 
+# service_lines LEARNT: prints the service that the sentinel monitors, if it knows one. LEARNT is its last configuration.
+service_lines() {
+    local learnt="$1" primary
+    primary=$(printf '%s\n' "$learnt" | grep -m 1 "^sentinel monitor $SERVICE " | cut -d ' ' -f 4)
+    [ -n "$primary" ] || return 0
+    printf 'sentinel monitor %s %s %s %s\n' "$SERVICE" "$primary" "$LINK_PORT" "$QUORUM"
+    cat "$shared/service.conf" || die "cannot read the settings of $SERVICE"
+    # With TLS the others have another port. A sentinel may know both.
+    printf '%s\n' "$learnt" | grep -E '^sentinel (config-epoch|leader-epoch|known-replica|known-slave|known-sentinel) ' |
+        sed -E -e "s/^(sentinel known-(replica|slave) [^ ]+ [^ ]+) [0-9]+/\1 $LINK_PORT/" \
+            -e "s/^(sentinel known-sentinel [^ ]+ [^ ]+) [0-9]+/\1 $SENTINEL_LINK_PORT/" | sort -u
+}
+
 # What it has learnt is kept, and declared settings come last and win.
 write_sentinel_conf() {
-    local old="$DATA/sentinel.conf" learnt monitor
-    [ ! -e "$old" ] || [ -r "$old" ] || die "cannot read $old: without it, this sentinel could vote twice in an epoch"
-    learnt=$(in_present_subnet "$old" 2>/dev/null)
-    monitor=$(printf '%s\n' "$learnt" | grep "^sentinel monitor $SERVICE ")
-    replace "$old" "$(
-        grep '^sentinel myid ' "$old" 2>/dev/null
+    local file="$DATA/sentinel.conf" learnt
+    if [ -e "$file" ] && [ ! -r "$file" ]; then
+        die "cannot read $file: without it, this sentinel could vote twice in an epoch"
+    fi
+    learnt=$(in_present_subnet "$file" 2>/dev/null)
+    replace "$file" "$(
+        grep '^sentinel myid ' "$file" 2>/dev/null
         cat "$shared/declared.conf" || die "cannot read the declared settings"
         certificate_lines
         printf 'sentinel announce-ip %s\nsentinel announce-port %s\n' "$ADDRESS" "$SENTINEL_LINK_PORT"
-        if [ -n "$monitor" ]; then
-            # shellcheck disable=SC2086 # split into words on purpose
-            set -- $monitor
-            printf 'sentinel monitor %s %s %s %s\n' "$SERVICE" "$4" "$LINK_PORT" "$QUORUM"
-            cat "$shared/service.conf" || die "cannot read the settings of $SERVICE"
-            # With TLS the others have another port. A sentinel may know both.
-            printf '%s\n' "$learnt" | grep -E '^sentinel (config-epoch|leader-epoch|known-replica|known-slave|known-sentinel) ' |
-                sed -E -e "s/^(sentinel known-(replica|slave) [^ ]+ [^ ]+) [0-9]+/\1 $LINK_PORT/" \
-                    -e "s/^(sentinel known-sentinel [^ ]+ [^ ]+) [0-9]+/\1 $SENTINEL_LINK_PORT/" | sort -u
-        fi
-        grep '^sentinel current-epoch ' "$old" 2>/dev/null
+        service_lines "$learnt"
+        grep '^sentinel current-epoch ' "$file" 2>/dev/null
     )"
 }
 
@@ -34,16 +39,28 @@ write_sentinel_conf() {
 # - It replaces a silent connection only when that has a certain age. Until then it waits for TCP, which retries ever more rarely.
 # - It connects at most once in a ping period. If that is as long as down-after, a new primary can count as down before it is asked.
 tune_sentinel() {
-    local name value tilt=$LONGEST_TILT_MS redial=$LONGEST_REDIAL_MS ping=$LONGEST_PING_MS present=''
-    while read -r _ name _ value; do
+    local name down_after tilt="$LONGEST_TILT_MS" redial="$LONGEST_REDIAL_MS" ping="$LONGEST_PING_MS" half present=''
+    while read -r _ name _ down_after; do
         [ "$name" = down-after-milliseconds ] || continue
-        [ $((5 * value)) -ge "$tilt" ] || tilt=$((5 * value))
-        [ $((value / 2)) -ge "$redial" ] || redial=$((value / 2 > SHORTEST_REDIAL_MS ? value / 2 : SHORTEST_REDIAL_MS))
-        [ $((value / 2)) -ge "$ping" ] || ping=$((value / 2 > SHORTEST_PING_MS ? value / 2 : SHORTEST_PING_MS))
+        half=$((down_after / 2))
+        if [ $((5 * down_after)) -lt "$tilt" ]; then
+            tilt=$((5 * down_after))
+        fi
+        if [ "$half" -lt "$redial" ]; then
+            redial=$((half > SHORTEST_REDIAL_MS ? half : SHORTEST_REDIAL_MS))
+        fi
+        if [ "$half" -lt "$ping" ]; then
+            ping=$((half > SHORTEST_PING_MS ? half : SHORTEST_PING_MS))
+        fi
     done < "$shared/service.conf"
-    [ ! -e "$RUN/tuned" ] || read -r present < "$RUN/tuned"
+
+    if [ -e "$RUN/tuned" ]; then
+        read -r present < "$RUN/tuned"
+    fi
     [ "$present" != "$tilt $redial $ping" ] || return 0
-    [ "$(me SENTINEL DEBUG tilt-period "$tilt" min-link-reconnect-period "$redial" ping-period "$ping")" = OK ] ||
-        { echo "the sentinel does not take its tilt, reconnect and ping periods" && return 1; }
+    if [ "$(me SENTINEL DEBUG tilt-period "$tilt" min-link-reconnect-period "$redial" ping-period "$ping")" != OK ]; then
+        echo "the sentinel does not take its tilt, reconnect and ping periods"
+        return 1
+    fi
     mkdir -p "$RUN" && echo "$tilt $redial $ping" > "$RUN/tuned"
 }
