@@ -11,6 +11,7 @@ is_offset_current() {
     local recorded_at log
     recorded_at=$(date -r "$LAST_OFFSET" +%s) || return
     for log in "$DATA"/appendonlydir/*.incr.aof; do
-        [ ! -e "$log" ] || [ "$(date -r "$log" +%s)" -le $((recorded_at + 1)) ] || return
+        [ -e "$log" ] || continue
+        [ "$(date -r "$log" +%s)" -le $((recorded_at + 1)) ] || return 1
     done
 }

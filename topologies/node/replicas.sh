@@ -1,12 +1,22 @@
 # Choosing, promoting and repointing the replicas of this node, for a handover (handover.sh) and after a crash (crash.sh).
 # HISTORY is the replication id of this node, and OFFSET what a successor must have reached.
 
-role_of() { ask admin "$1" "$PORT" ROLE | head -n 1; }
+role_of() {
+    local node="$1"
+    ask admin "$node" "$PORT" ROLE | head -n 1
+}
 
-is_primary() { [ "$(role_of "$1")" = master ]; }
+is_primary() {
+    local node="$1"
+    [ "$(role_of "$node")" = master ]
+}
 
 follows_me() {
-    case $(ask admin "$1" "$PORT" ROLE | tr '\n' ' ') in "slave $ADDRESS "*) ;; *) return 1 ;; esac
+    local node="$1"
+    case $(ask admin "$node" "$PORT" ROLE | tr '\n' ' ') in
+        "slave $ADDRESS "*) return 0 ;;
+        *) return 1 ;;
+    esac
 }
 
 # replica_view HISTORY OFFSET ADDRESS: nothing if that node is silent or follows another one.
@@ -29,42 +39,64 @@ replica_view() {
             esac
         done
         [ "$followed" = "$ADDRESS" ] || return 0
-        [ "$priority" -gt 0 ] || [ "$TOPOLOGY" = replication ] || flaw=priority:0
+        if [ "$TOPOLOGY" != replication ]; then
+            [ "$priority" -gt 0 ] || flaw=priority:0
+        fi
         [ "$offset" -ge "$last_offset" ] || flaw=offset:$offset
-        if [ -z "$flaw" ]; then echo "synced $replica $offset $priority $uptime $link"; else echo "unfit $replica $flaw"; fi
+        if [ -z "$flaw" ]; then
+            echo "synced $replica $offset $priority $uptime $link"
+        else
+            echo "unfit $replica $flaw"
+        fi
     }
 }
 
 # is_synced HISTORY OFFSET ADDRESS
-is_synced() { case $(replica_view "$@") in synced*) ;; *) return 1 ;; esac; }
+is_synced() {
+    local history="$1" offset="$2" replica="$3"
+    case $(replica_view "$history" "$offset" "$replica") in
+        synced*) return 0 ;;
+        *) return 1 ;;
+    esac
+}
 
 # set_role NODE CHECK ARGUMENTS: REPLICAOF, saved in the same transaction, so that a node which stops just then has both or neither.
 # Sentinels also disconnect the clients, so that they ask for the roles again.
 set_role() {
+    local node="$1" check="$2" command="REPLICAOF $3"
     if [ "$TOPOLOGY" = sentinel ]; then
-        change "$1" "$PORT" "$2" MULTI "REPLICAOF $3" 'CONFIG REWRITE' 'CLIENT KILL TYPE normal' 'CLIENT KILL TYPE pubsub' EXEC
+        change "$node" "$PORT" "$check" MULTI "$command" 'CONFIG REWRITE' 'CLIENT KILL TYPE normal' 'CLIENT KILL TYPE pubsub' EXEC
     else
-        change "$1" "$PORT" "$2" MULTI "REPLICAOF $3" 'CONFIG REWRITE' EXEC
+        change "$node" "$PORT" "$check" MULTI "$command" 'CONFIG REWRITE' EXEC
     fi
 }
 
 # promote NODE CHECK: true when that node is primary afterwards.
-promote() { set_role "$1" "$2" 'NO ONE' && is_primary "$1"; }
+promote() {
+    local node="$1" check="$2"
+    set_role "$node" "$check" 'NO ONE' && is_primary "$node"
+}
 
 # repoint NODE PRIMARY CHECK
-repoint() { set_role "$1" "$3" "$2 $LINK_PORT"; }
+repoint() {
+    local node="$1" primary="$2" check="$3"
+    set_role "$node" "$check" "$primary $LINK_PORT"
+}
 
 needs_repointing() {
     local successor="$1" replica="$2"
-    follows_me "$replica" && { is_primary "$successor" || follows_me "$successor"; }
+    follows_me "$replica" || return 1
+    is_primary "$successor" || follows_me "$successor"
 }
 
 # repoint_replicas SUCCESSOR NODE…: lets those that still follow this node follow the successor.
 repoint_replicas() (
-    successor=$1
+    local successor="$1" replica
     shift
     for replica; do
-        [ "$replica" = "$successor" ] || repoint "$replica" "$successor" "needs_repointing $successor" &
+        if [ "$replica" != "$successor" ]; then
+            repoint "$replica" "$successor" "needs_repointing $successor" &
+        fi
     done
     wait
 )
