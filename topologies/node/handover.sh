@@ -1,5 +1,12 @@
 # Before a primary stops, a replica in sync takes over, so that writes pause for milliseconds and none is lost.
 # This takes about HANDOVER_SECONDS at most, and does not wait for a node that is stopping too.
+# Begin to read at `hand_over`. Its steps share these variables, of which the last two outlast it:
+#   deadline                   in `seconds`
+#   answering, replicas        the replicas before and at the pause of writes
+#   last_history, last_offset  what a successor must have, from `pause_for_successor`
+#   voters                     the views of the sentinels
+#   obstacle                   why the last step has failed
+#   successor, handed_over     the chosen replica, and `yes` once it has taken over
 HANDOVER_SECONDS=6
 PAUSE_MS=86400000 # until the server ends, however long this script is held up: it must not acknowledge what its successor lacks
 REWRITE_SECONDS=8
@@ -11,12 +18,16 @@ own_title() { me CONFIG GET proc-title-template | tail -n 1; }
 mark_stopping() {
     local title
     title=$(own_title)
-    [ -n "$title" ] || say "no handover is possible: the server does not answer, or is at maxclients"
-    [ -z "$title" ] || me CONFIG SET proc-title-template "$title stopping" >/dev/null
+    if [ -n "$title" ]; then
+        me CONFIG SET proc-title-template "$title stopping" >/dev/null
+    else
+        say "no handover is possible: the server does not answer, or is at maxclients"
+    fi
 }
 
 is_stopping() {
-    case $(ask admin "$1" "$PORT" CONFIG GET proc-title-template | tail -n 1) in
+    local node="$1"
+    case $(ask admin "$node" "$PORT" CONFIG GET proc-title-template | tail -n 1) in
         *" stopping") return 0 ;;
         *"redis-topologies:$STACK/"*) return 1 ;;
     esac
@@ -24,7 +35,13 @@ is_stopping() {
 }
 
 # True when no database has a key; false when the server does not answer.
-has_no_keys() { case $(me INFO keyspace) in *db[0-9]*) return 1 ;; '# Keyspace'*) ;; *) return 1 ;; esac; }
+has_no_keys() {
+    case $(me INFO keyspace) in
+        *db[0-9]*) return 1 ;;
+        '# Keyspace'*) return 0 ;;
+        *) return 1 ;;
+    esac
+}
 
 # True when convergence has marked this node as one that left the stack (topologies/operations/converge/scaling.py), and it is really outside.
 has_left() {
@@ -50,16 +67,26 @@ answering_replicas() {
 
 # candidate ADDRESS OFFSET: "PRIORITY IS_TEMPORARY OFFSET ADDRESS", or nothing if it must not take over. Only Sentinel has priorities.
 candidate() {
-    local priority=1
-    is_stopping "$1" && return
-    [ "$TOPOLOGY" != sentinel ] || priority=$(ask admin "$1" "$PORT" INFO replication | field slave_priority)
+    local address="$1" offset="$2" priority=1
+    if is_stopping "$address"; then
+        return 0
+    fi
+    if [ "$TOPOLOGY" = sentinel ]; then
+        priority=$(ask admin "$address" "$PORT" INFO replication | field slave_priority)
+    fi
     [ "${priority:-0}" -gt 0 ] || return 0
-    case " $PEERS " in *" $1 "*) echo "$priority 0 $2 $1" ;; *) echo "$priority 1 $2 $1" ;; esac
+    if is_among "$address" "$PEERS"; then
+        echo "$priority 0 $offset $address"
+    else
+        echo "$priority 1 $offset $address"
+    fi
 }
 
 # best_candidate REPLICAS: declared ones come before temporary ones (topologies/operations/converge/temporary_replicas.py), and then the most advanced.
 best_candidate() {
-    [ -n "$1" ] && printf '%s\n' "$1" | {
+    local choices="$1"
+    [ -n "$choices" ] || return 1
+    printf '%s\n' "$choices" | {
         local address offset
         while read -r address offset; do candidate "$address" "$offset" & done
         wait
@@ -72,9 +99,16 @@ is_confirmed() { [ "$TOPOLOGY" = cluster ] || [ "$(me CONFIG GET min-replicas-to
 # Sets `answering` and `successor`. False while it is worth waiting for one: a replica may still be copying.
 is_choice_made() {
     local peer
-    is_confirmed && answering=$(answering_replicas) && successor=$(best_candidate "$answering") && return
+    if is_confirmed; then
+        answering=$(answering_replicas)
+        successor=$(best_candidate "$answering") && return 0
+    fi
     successor=''
-    for peer in $SHARD_PEERS; do follows_me "$peer" && ! is_stopping "$peer" && return 1; done
+    for peer in $SHARD_PEERS; do
+        if follows_me "$peer" && ! is_stopping "$peer"; then
+            return 1
+        fi
+    done
     return 0
 }
 
@@ -85,9 +119,18 @@ hand_over() {
     local deadline began_ms last_history last_offset answering replicas voters obstacle
     deadline=$(($(seconds) + HANDOVER_SECONDS))
     mark_stopping
-    [ -n "$PEERS" ] && [ "$TOPOLOGY" != standalone ] && is_primary 127.0.0.1 || return 0
-    in_time is_choice_made || { say "no replica became ready in $HANDOVER_SECONDS s: stopping without a successor" && return 0; }
-    [ -n "$successor" ] || { say "no replica follows or all are stopping too: stopping without a successor" && return 0; }
+    if [ -z "$PEERS" ] || [ "$TOPOLOGY" = standalone ]; then
+        return 0
+    fi
+    is_primary 127.0.0.1 || return 0
+    if ! in_time is_choice_made; then
+        say "no replica became ready in $HANDOVER_SECONDS s: stopping without a successor"
+        return 0
+    fi
+    if [ -z "$successor" ]; then
+        say "no replica follows or all are stopping too: stopping without a successor"
+        return 0
+    fi
     began_ms=$(now_ms)
     if "hand_over_$TOPOLOGY"; then
         handed_over=yes
@@ -105,7 +148,9 @@ has_ended() { has_changed_places || [ -z "$(role_of "$successor")" ]; }
 # The servers pause writes and compare offsets themselves.
 hand_over_cluster() {
     obstacle="$successor did not take over"
-    change "$successor" "$PORT" follows_me 'CLUSTER FAILOVER' && in_time has_ended && has_changed_places || return
+    change "$successor" "$PORT" follows_me 'CLUSTER FAILOVER' || return 1
+    in_time has_ended || return 1
+    has_changed_places || return 1
     sleep 0.2 # as a replica this node tells clients where to go (MOVED); afterwards they would find nobody
 }
 
@@ -114,9 +159,14 @@ pause_for_successor() {
     local info
     obstacle="$successor did not catch up"
     replicas=$(online_replicas | cut -d ' ' -f 1)
-    [ "$(me CLIENT PAUSE "$PAUSE_MS" WRITE)" = OK ] && info=$(me INFO replication) || return
-    last_history=$(printf '%s\n' "$info" | field master_replid) last_offset=$(printf '%s\n' "$info" | field master_repl_offset)
-    [ -n "$last_history" ] && [ -n "$last_offset" ] && in_time is_synced "$last_history" "$last_offset" "$successor"
+    [ "$(me CLIENT PAUSE "$PAUSE_MS" WRITE)" = OK ] || return 1
+    info=$(me INFO replication) || return 1
+    last_history=$(printf '%s\n' "$info" | field master_replid)
+    last_offset=$(printf '%s\n' "$info" | field master_repl_offset)
+    if [ -z "$last_history" ] || [ -z "$last_offset" ]; then
+        return 1
+    fi
+    in_time is_synced "$last_history" "$last_offset" "$successor"
 }
 
 # The replicas are asked themselves, because this node knows their offsets with a delay of up to a second.
@@ -142,7 +192,8 @@ find_promoted_replica() {
 # request promotes a second one. The last sentinel is asked first: it will be the last to name the new primary, and clients ask the first.
 request_failover() {
     local sentinel checked_ms
-    in_time have_all_caught_up || { obstacle="a replica did not catch up" && return 1; }
+    obstacle="a replica did not catch up"
+    in_time have_all_caught_up || return 1
     obstacle="no sentinel could start a failover"
     are_sentinels_calm || return
     # shellcheck disable=SC2086 # one line for each address
@@ -163,7 +214,8 @@ request_failover() {
 }
 
 hand_over_sentinel() {
-    in_time are_sentinels_calm || { obstacle="the sentinels have a failover of their own" && return 1; }
+    obstacle="the sentinels have a failover of their own"
+    in_time are_sentinels_calm || return 1
     pause_for_successor || return
     # shellcheck disable=SC2046 # one argument for each address
     lead_failover "$successor" "$last_history" "$last_offset" "$voters" $(printf '%s\n' "$answering" | cut -d ' ' -f 1) ||
@@ -180,7 +232,9 @@ sentinels_know() {
 # Keeps the address of the container for a moment after the server has ended: clients that still use it are refused at once and ask the
 # sentinels again. After the address is gone, they would wait for their timeout.
 linger() {
-    [ "$TOPOLOGY" = sentinel ] && [ -n "$handed_over" ] || return 0
+    if [ "$TOPOLOGY" != sentinel ] || [ -z "$handed_over" ]; then
+        return 0
+    fi
     await 3 sentinels_know && sleep 0.2
 }
 
@@ -196,7 +250,10 @@ release_endpoints() {
     done
 }
 
-may_succeed() { is_synced "$last_history" "$last_offset" "$1" && ! is_stopping "$1"; }
+may_succeed() {
+    local node="$1"
+    is_synced "$last_history" "$last_offset" "$node" && ! is_stopping "$node"
+}
 
 # The order leaves files that name one primary wherever it is cut short. The other replicas move first, so that none of them confirms
 # this node against the successor. This node is saved as a replica last, when the successor is saved as primary.
@@ -213,7 +270,9 @@ hand_over_replication() {
     me REPLICAOF "$successor" "$LINK_PORT" >/dev/null
     me CONFIG REWRITE >/dev/null
     slow_replicas=$(printf '%s\n' $SHARD_PEERS $replicas | sort -u | grep -vxF "${quick_replicas:-none}") || return 0
-    [ "$(role_of 127.0.0.1)" != slave ] || me CLIENT UNPAUSE >/dev/null # a replica acknowledges no write
+    if [ "$(role_of 127.0.0.1)" = slave ]; then # a replica acknowledges no write
+        me CLIENT UNPAUSE >/dev/null
+    fi
     repoint_replicas "$successor" $slow_replicas
 }
 
