@@ -3,7 +3,7 @@
 #
 # A function named decide_… reads only its arguments and the settings in capitals, and prints "VERDICT: REASON".
 # Its caller acts on ${decision%%: *}, which is the verdict, and logs ${decision#*: }, which is the reason.
-# $(…) starts a process. So a function that runs every second or during a failover returns its results in variables, which its comment names.
+# $(…) starts a process. So a function that runs every second or during a failover sets variables instead, which its comment names.
 DATA=/data
 RUN=/tmp/node # markers of one run: /tmp is empty when a container starts
 

@@ -355,7 +355,7 @@ is_review_needless() {
 # sampler has news. Only this function uses `files_due_in` and `idle_reviews`.
 review_files() {
     files_due_in=$((${files_due_in:-0} - 1))
-    if has_changed_files; then
+    if has_changed_files; then # that cannot wait
         files_due_in=0
     elif [ "$files_due_in" -gt 0 ]; then
         return 0

@@ -221,11 +221,13 @@ class Containers:
             state, count = found["State"], int(found["RestartCount"])
             failed = count - self._restarts.setdefault(node.name, count) >= FAILED_STARTS
             failed |= count >= FAILED_STARTS and state["Status"] == "restarting" and ran_seconds(state) < SHORT_RUN_SECONDS
-            if failed or state["Status"] == "exited" or self._poll_waiting(node):
+            failed |= state["Status"] == "running" and self._poll_waiting(node)
+            if failed or state["Status"] == "exited":
                 return advised(f"{node.name} does not start: ", self.last_words(node))
         return None
 
     def _poll_waiting(self, node: NodeEntry) -> bool:
+        """Like `waits_for_a_person`, but an answer of no holds for WAITING_POLL_SECONDS."""
         if time.monotonic() - self._not_waiting_at.get(node.name, -math.inf) < WAITING_POLL_SECONDS:
             return False
         if self.waits_for_a_person(node):
