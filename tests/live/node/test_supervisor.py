@@ -24,7 +24,7 @@ from topologies.plan.config_files import CONFIG, shared_files
 from topologies.servers.node_connections import Fleet
 from topologies.throwaway import stack as throwaway
 
-RELEASES = {"0.4": "da0b7378", "0.5": "db58cc28", "0.7": "29196000"}
+RELEASES = {"0.4": "da0b7378", "0.5": "db58cc28", "0.7": "29196000", "0.8": "a1bdad98"}
 REDIS, VALKEY = {"name": "redis", "version": "8.8"}, {"name": "valkey", "version": "9.1"}
 ON_VALKEY = pytest.param(VALKEY, id="valkey", marks=pytest.mark.full)
 on_both_engines = pytest.mark.parametrize("engine", [pytest.param(REDIS, id="redis"), ON_VALKEY])
