@@ -21,7 +21,20 @@ from topologies.drills.report import journal as journals
 LIGHT = ("--rate", "200", "--clients", "4")
 WITHOUT_DOCKER = {"DOCKER_HOST": "unix:///nonexistent"}
 """For the drill itself. Its commands get the engine back."""
-CLIENT_COMMANDS = {"xadd", "xrange", "unlink", "exists", "ping", "info", "client", "cluster", "command", "select", "dbsize"}
+CLIENT_COMMANDS = {
+    "xadd",
+    "xrange",
+    "unlink",
+    "exists",
+    "ping",
+    "info",
+    "client",
+    "cluster",
+    "command",
+    "select",
+    "dbsize",
+    "hello",
+}
 
 
 def command_line(url, report, inject, *options):
