@@ -180,13 +180,14 @@ def verify_command(
     """Read a backup completely, and compare its checksums and digest."""
     backups = backups_of(stack_of(context, stack))
     console = make_console(stderr=True)
-    done = run_job(backups, protocol.Verify(backup), console.print)
+    done = run_job(backups, protocol.Verify(backup, loads_data=digest and backups.access is not None), console.print)
     outcome, proof = "only checksums were compared", None
     if digest and backups.access is None:
         console.print(f"stack {backups.stack} is not up, so only checksums were compared")
     elif digest:
         made = run_job(backups, protocol.Show(done.id))
         proof = proven(backups, made, console.print)
+        run_job(backups, protocol.Record(done.id, "verification", "passed", asdict(done)))
         comparison = compare_copies(of_data(made.digest), of_data(proof)) if made.digest else None
         outcome = f"{proof['keys']:,} keys loaded, {digest_outcome(comparison)}"
     if as_json:
@@ -231,7 +232,7 @@ def accept_command(
     backup: Annotated[str, typer.Argument(metavar="ID", help="A backup, or the beginning of its name.")],
     stack: NameOption = None,
 ) -> None:
-    """Trust a suspect backup, because its data was deleted on purpose."""
+    """Trust a suspect backup whose data was deleted on purpose, or one whose data has failed a verification."""
     accepted = run_job(backups_of(stack_of(context, stack)), protocol.Accept(backup), make_console(stderr=True).print)
     make_console().print(f"backup {accepted} is trusted; earlier ones are pruned as backup.retention says")
 

@@ -2,7 +2,7 @@
 
 import hashlib
 from collections.abc import Iterator
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
@@ -11,9 +11,9 @@ import pytest
 from tests.unit.backup.test_backup_parts import manifest, record
 from topologies.backup.job import main as container_job
 from topologies.backup.job.job_context import JobContext
-from topologies.backup.job.protocol import Check, JobSetup, ListBackups, Prune, Verify
+from topologies.backup.job.protocol import Accept, Check, JobSetup, ListBackups, Prune, Verify
 from topologies.backup.repository import maintenance
-from topologies.backup.repository.catalogue import MANIFEST_FILE, BackupEntry, shard_file
+from topologies.backup.repository.catalogue import DATA_STEP, MANIFEST_FILE, BackupEntry, shard_file
 from topologies.backup.repository.home import BackupHome
 from topologies.backup.repository.maintenance import entries_to_remove, prune, verify
 from topologies.backup.repository.restic import Repository, RepositoryEntry
@@ -188,3 +188,19 @@ def test_restic_is_told_to_keep_no_copies_where_damage_is_looked_for() -> None:
     assert "--no-cache" not in kept._command(["dump"])
     assert "--no-cache" in kept.without_cache()._command(["dump"])
     assert "RESTIC_CACHE_DIR" not in kept.without_cache()._environment
+
+
+def test_right_checksums_do_not_clear_failed_data_but_accepting_it_does(session, disk, monkeypatch):
+    def snapshots(_self, **_):
+        start = datetime(2026, 1, 1, tzinfo=UTC)
+        return [RepositoryEntry(name, start + timedelta(seconds=at), tags) for at, (name, tags) in enumerate(disk.tags.items())]
+
+    monkeypatch.setattr(Fake, "snapshots", snapshots)
+    disk.backup("20260101")
+    maintenance.record(session, "20260101", "verification", "failed", {"reason": "it cannot be loaded", "step": DATA_STEP})
+    with pytest.raises(CheckFailed, match="its data failed"):
+        verify(session, Verify("latest"))
+    verify(session, Verify("latest", loads_data=True))  # as if the digest were interrupted
+    assert states(session) == {"20260101": "damaged"}
+    maintenance.accept(session, Accept("20260101"))
+    assert states(session) == {"20260101": "complete"}

@@ -161,9 +161,12 @@ class Choose(Request[Manifest]):
 
 @dataclass(frozen=True)
 class Verify(Request[Verification]):
+    """Compare a backup with its checksums. With `loads_data`, the caller goes on to the digest, and records the pass itself."""
+
     is_background = locks_repository = True
     operation = "verification"
     backup: str
+    loads_data: bool = False
 
 
 @dataclass(frozen=True)

@@ -11,6 +11,8 @@ from topologies.util.plural import plural
 
 LATEST = "latest"
 MANIFEST_FILE = "manifest.json"
+DATA_STEP = "data"
+"""The `step` of a verification that failed when servers loaded the snapshots, although their checksums may be right."""
 
 
 def shard_file(shard: int) -> str:
@@ -30,7 +32,8 @@ class BackupEntry:
     `state` is complete, failed, or unfinished (no manifest: interrupted or still running). `verified` and `rehearsed` are the
     times of the last attempt if it passed; `refuted` is the time of the last verification if it failed. `manifest`, `digest` and
     `snapshots` are entry ids. `owner` is the stack's owner id; earlier releases stored none. `is_suspect`: it is far smaller than
-    the last trusted backup and has not been accepted; None without a verdict (`suspect_backups.py`).
+    the last trusted backup and has not been accepted; None without a verdict (`suspect_backups.py`). `has_failed_data`: the last
+    verification failed in its DATA_STEP. Accepting the backup lifts such a failure.
     """
 
     id: str
@@ -45,6 +48,7 @@ class BackupEntry:
     refuted: datetime | None = None
     owner: str = ""
     is_suspect: bool | None = None
+    has_failed_data: bool = False
 
     @property
     def is_restorable(self) -> bool:
@@ -82,6 +86,12 @@ def _entry(identity: str, stack: str, group: list[RepositoryEntry]) -> BackupEnt
 
     manifest, digest = last("manifest"), last("digest")
     verdict = manifest.tags.get("suspect", "") if manifest else ""
+    verification = last("verification")
+    acceptance = last("acceptance")
+    refuted = ended("verification", "failed")
+    has_failed_data = verification is not None and verification.tags.get("step") == DATA_STEP
+    if has_failed_data and refuted and acceptance and acceptance.time > refuted:
+        refuted = None
     return BackupEntry(
         id=identity,
         stack=stack,
@@ -92,9 +102,10 @@ def _entry(identity: str, stack: str, group: list[RepositoryEntry]) -> BackupEnt
         verified=ended("verification", "passed"),
         rehearsed=ended("rehearsal", "passed"),
         digest=digest.id if digest else None,
-        refuted=ended("verification", "failed"),
+        refuted=refuted,
         owner=next((one.tags["owner"] for one in group if "owner" in one.tags), ""),
-        is_suspect=False if last("acceptance") else {"yes": True, "no": False}.get(verdict),
+        is_suspect=False if acceptance else {"yes": True, "no": False}.get(verdict),
+        has_failed_data=has_failed_data,
     )
 
 

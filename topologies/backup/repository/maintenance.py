@@ -53,6 +53,14 @@ def verify(job: JobContext, request: protocol.Verify) -> Verification:
         except CheckFailed as error:
             raise _record_damage(job, entry.id, error) from None
         done = Verification(entry.id, manifest.bytes, time.time() - began)
+        if request.loads_data:
+            return done
+        if entry.is_refuted and entry.has_failed_data:
+            raise CheckFailed(
+                f"backup {entry.id} is damaged: its checksums are right, but its data failed the last verification",
+                Remedy.VERIFY_BACKUP(job.stack, entry.id, when="to load it again while the stack is up"),
+                Remedy.ACCEPT_BACKUP(job.stack, entry.id, when="to restore it all the same"),
+            )
         record(job, entry.id, "verification", "passed", asdict(done))
     return done
 
@@ -91,6 +99,8 @@ def record(job: JobContext, backup: str, kind: str, state: str, content: dict[st
     note = {"id": backup, "state": state, "at": time.time(), **content}
     job.home.note(**{f"last_{kind}": note})
     tags = tags_of(job.stack, backup, kind, state=state)
+    if "step" in content:
+        tags["step"] = content["step"]
     try:
         job.repository.store_text(f"{kind}.json", json.dumps(note), tags)
     except ToolkitError:

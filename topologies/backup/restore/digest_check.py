@@ -16,6 +16,7 @@ from operator import add
 from topologies.backup.job.protocol import Record
 from topologies.backup.job.resource_limits import yield_to_servers
 from topologies.backup.job.run_job import JobContainer, run_job
+from topologies.backup.repository.catalogue import DATA_STEP
 from topologies.backup.repository.manifest import Manifest, ShardRecord
 from topologies.backup.restore.compatibility import engine_problem
 from topologies.backup.restore.extract import extracted
@@ -106,7 +107,8 @@ def complete_digest(
         if comparison and comparison.certain:
             require_equal(comparison, f"backup {manifest.id} has other data than when it was read first")
     except (InvalidInput, CheckFailed) as error:
-        run_job(backups, Record(manifest.id, "verification", "failed", {"reason": str(error)}), container=job)
+        failure = {"reason": str(error), "step": DATA_STEP}
+        run_job(backups, Record(manifest.id, "verification", "failed", failure), container=job)
         raise CheckFailed(f"backup {manifest.id} is damaged: ", error) from None
     if comparison is None or not comparison.equal:  # a digest of an earlier release may have been read while keys expired
         parts = {name: digest.to_data() for name, digest in shards.items()}
