@@ -139,7 +139,9 @@ class DrillRunner:
             remarks.notes += remove_own_kept_files(self._access, kept_before)
         judged = recording.judge(self._criteria)
         repetitions = [repetition.with_check(self._alert_checks.get(repetition.number)) for repetition in judged]
-        return recording.journal(self._setup(), repetitions, self._commands)
+        windows = {repetition.number: repetition.hit for repetition in judged}
+        commands = [user_command.unless_ended_early(result, windows.get(result.repetition, ())) for result in self._commands]
+        return recording.journal(self._setup(), repetitions, commands)
 
     def _run_repetition(self, number: int, recording: Recording) -> None:
         """Run one repetition. An error is recorded as a problem in the journal, and ends the drill."""

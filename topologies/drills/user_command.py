@@ -8,13 +8,14 @@ import tempfile
 import threading
 import time
 from collections import deque
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
 from typing import IO, Any
 
 from topologies.drills.first_use import FIRST_USE_SECONDS, FirstUse
+from topologies.drills.judge.unavailability import ShardWindow
 from topologies.drills.judge.verdict import Verdict
 from topologies.drills.report.files import COMMAND_LOG
 from topologies.drills.report.journal import CommandResult
@@ -28,6 +29,8 @@ from topologies.util.shell_secrets import redact, secrets_in
 
 STOP_SECONDS = 5.0
 CONTROL_SECONDS = 2.0
+HEAD_START_SECONDS = 1.0
+"""A command may find the new primary this much sooner than the drill's slowest client."""
 TAIL_LINES, LINE_CHARACTERS = 20, 500
 
 
@@ -75,6 +78,19 @@ def judge_command(exit_code: int, was_stopped: bool, saw_fault: bool, has_connec
     return Verdict.FALSE, f"your command {ended}"
 
 
+def unless_ended_early(result: CommandResult, windows: Iterable[ShardWindow]) -> CommandResult:
+    """A command has not passed if it ended before the longest outage did. Pure."""
+    outages = [(start, end) for window in windows for start, end in window.outages if end is not None]
+    if result.verdict is not Verdict.TRUE or result.seconds_after_fault is None or not outages:
+        return result
+    _, end = max(outages, key=lambda outage: outage[1] - outage[0])
+    early = end - result.seconds_after_fault
+    if early <= HEAD_START_SECONDS:
+        return result
+    sentence = f"your command exited with code 0, but {early:.1f} s before writes were back; let it run longer"
+    return result.model_copy(update={"verdict": Verdict.UNKNOWN, "sentence": sentence})
+
+
 class RunningCommand:
     def __init__(self, command: UserCommand, environment: Mapping[str, str], output: IO[bytes]) -> None:
         self._command, self._output = command, output
@@ -109,6 +125,7 @@ class RunningCommand:
         return CommandResult(
             repetition=repetition, command=self._command.redacted(self._command.line), exit_code=code, verdict=verdict,
             seconds=round(self._ended - self._began, 3), sentence=sentence, last_lines=self._save_output(directory / COMMAND_LOG),
+            seconds_after_fault=round(self._ended - fault_time, 3),
         )  # fmt: skip
 
     def stop(self) -> None:

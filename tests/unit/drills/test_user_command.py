@@ -5,9 +5,11 @@ import os
 
 import pytest
 
+from topologies.drills.judge.unavailability import ShardWindow
 from topologies.drills.judge.verdict import Verdict
 from topologies.drills.report.files import COMMAND_LOG
-from topologies.drills.user_command import UserCommand, judge_command, running
+from topologies.drills.report.journal import CommandResult
+from topologies.drills.user_command import UserCommand, judge_command, running, unless_ended_early
 
 CONNECTION = {
     "username": "app", "password": "s3cret", "network": "shop", "ca": "CERTIFICATE",
@@ -34,6 +36,18 @@ def test_only_a_command_that_saw_the_fault_and_exited_with_0_has_passed(code, wa
 @pytest.mark.parametrize(("code", "verdict"), [(0, Verdict.UNKNOWN), (1, Verdict.FALSE)])
 def test_a_command_that_had_not_connected_before_the_fault_cannot_pass(code, verdict):
     assert judge_command(code, was_stopped=False, saw_fault=True, has_connected=False)[0] is verdict
+
+
+@pytest.mark.parametrize(
+    ("ended", "verdict", "expected"),
+    [(0.01, "true", "unknown"), (4.9, "true", "unknown"), (5.5, "true", "true"), (9, "true", "true"), (0.01, "false", "false")],
+)
+def test_a_command_that_ended_before_writes_were_back_has_not_passed(ended, verdict, expected):
+    window = ShardWindow(1, "main", True, ((0.1, 6.0), (20.0, 20.2)), 6.1, 5.9, 5.9, True, 100, 50, 0, 0)
+    result = CommandResult(
+        repetition=1, command="load", exit_code=0, seconds=9, verdict=verdict, sentence="", seconds_after_fault=ended
+    )
+    assert unless_ended_early(result, [window]).verdict == expected
 
 
 def test_it_gets_the_connection_and_its_output_is_kept_without_the_password(tmp_path):

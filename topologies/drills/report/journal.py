@@ -64,6 +64,8 @@ class CommandResult(_Model):
     verdict: Verdict
     sentence: str
     last_lines: tuple[str, ...] = ()
+    seconds_after_fault: float | None = None
+    """When it ended."""
 
 
 class Circumstances(_Model):
