@@ -19,12 +19,13 @@ from typing import Any
 import redis
 
 from topologies.drills.load.client_agent import FLUSH_SECONDS, answer, serve, write_all
-from topologies.drills.workloads.player import Instance, Player, WorkloadSettings
+from topologies.drills.workloads.player import UNRECOVERED, Instance, Player, WorkloadSettings
 from topologies.drills.workloads.registry import WORKLOADS
 from topologies.recipes.cache_aside import DatabaseUnavailable
 from topologies.servers.connect import connect_as_application
 from topologies.util.waiting import Deadline, retry
 
+RECOVERY_SECONDS = 10.0
 JOIN_SECONDS = 15.0
 RETRY_SECONDS = 0.2
 CLEAN_UP_SECONDS = 20.0
@@ -73,7 +74,19 @@ class WorkloadProcess:
             instance.restart_at = time.monotonic() + random.uniform(0, seconds)  # noqa: S311 - no secret
         return {}
 
+    def _await_recovery(self) -> None:
+        """Let the instances work until each has recovered from its errors, and record those that do not."""
+        instances = [instance for instance in self._instances if instance.is_alive() and not instance.player.is_cut_off]
+        deadline = Deadline("the workloads to recover", RECOVERY_SECONDS)
+        while True:
+            instances = [instance for instance in instances if not instance.has_recovered]
+            if not instances or not deadline.pause():
+                break
+        for instance in instances:
+            instance.record(UNRECOVERED, "", instance.player.now(), outcome="info")
+
     def stop(self) -> dict[str, Any]:
+        self._await_recovery()
         for instance in self._instances:
             instance.stopped.set()
         deadline = Deadline("the workloads to end", JOIN_SECONDS)

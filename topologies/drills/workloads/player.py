@@ -28,6 +28,10 @@ FIRST_CUT_OFF = 1000
 PATIENT_TIMEOUT_SECONDS = 2.0
 RETRY_SECONDS = 0.1
 SCAN_COUNT = 500
+UNRECOVERED = "unrecovered"
+"""The verb of the event that an instance gets if it has not recovered when the load ends."""
+RECOVERED_SECONDS = 1.5
+"""An instance has recovered once it has worked for so long without an error. Some write only once per second."""
 
 
 @dataclass(frozen=True)
@@ -170,6 +174,13 @@ class Instance(threading.Thread):
         self.failure: str | None = None
         """A mistake in the workload itself, which makes the drill fail."""
         self._client: Any = None
+        self._failed_at = -math.inf
+        self._worked_at = -math.inf
+        """The ends of the last error and of the last step, by time.monotonic()."""
+
+    @property
+    def has_recovered(self) -> bool:
+        return self._failed_at == -math.inf or self._worked_at - self._failed_at >= RECOVERED_SECONDS
 
     @property
     def client(self) -> Any:
@@ -195,6 +206,7 @@ class Instance(threading.Thread):
 
     def record_error(self, verb: str, subject: str, start: int, error: BaseException, value: int = 0, other: int = 0) -> None:
         """Records an attempt that failed, or whose result nobody knows."""
+        self._failed_at = time.monotonic()
         self.record(verb, subject, start, value, other, outcome=outcome_of(error), error=error_name(error))
 
     def until_acknowledged(self, verb: str, subject: str, action: Callable[[], object], value: int = 0, other: int = 0) -> bool:
@@ -204,6 +216,7 @@ class Instance(threading.Thread):
             try:
                 action()
             except redis.RedisError as error:
+                self._failed_at = time.monotonic()
                 if self.stopped.is_set() or time.monotonic() >= self.restart_at:  # its client may have an old password
                     self.record(verb, subject, start, value, other, outcome="info", error=error_name(error))
                     return False
@@ -225,6 +238,7 @@ class Instance(threading.Thread):
                     self.state = self.player.start_instance(self)
                 self.steps += 1
                 self.player.step(self)
+                self._worked_at = time.monotonic()
             except Crashed:
                 self.record("crash", "", start)
                 self.state = self._client = None

@@ -4,8 +4,9 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
-from topologies.drills.workloads.judgement import Facts, Finding
-from topologies.drills.workloads.player import Player
+from topologies.drills.workloads.judgement import Facts, Finding, unknown
+from topologies.drills.workloads.player import UNRECOVERED, Player
+from topologies.util.plural import plural
 
 if TYPE_CHECKING:
     from topologies.stack.inventory import Inventory
@@ -28,6 +29,10 @@ class Workload:
     def examine(self, facts: Facts) -> Finding:
         """The judge's finding, labelled with the name of this workload."""
         finding = self.judge(facts)
+        if failing := facts.of(UNRECOVERED):  # an application that does nothing breaks no promise
+            text = f"{plural(len(failing), 'instance')} still got errors when the load ended"
+            outcomes = (*finding.outcomes, unknown("recovered", text))
+            finding = replace(finding, sentence=f"{finding.sentence}; {text}", outcomes=outcomes)
         outcomes = tuple(
             replace(one, name=f"{self.name}: {one.name}", text=f"{self.name}: {one.text}") for one in finding.outcomes
         )
