@@ -22,6 +22,7 @@ from topologies.migration.source_facts import count_expiring_hashes
 from topologies.migration.source_server import Login, SourceServer, binary_connection
 from topologies.migration.stream_commands import Key, by_database
 from topologies.servers.replies import databases_with_keys, info_fields
+from topologies.servers.resp import restore_command
 from topologies.servers.server_connection import BinaryConnection, Refused
 
 HASH, VECTOR_SET = b"hash", b"vectorset"
@@ -72,7 +73,7 @@ class SourceCheck:
             for database, name in self._suspects:
                 _, expiry, value = source.ask_all([("SELECT", database), ("PEXPIRETIME", name), ("DUMP", name)])
                 if value is not None:  # else it has expired just now
-                    restore = ("RESTORE", name, max(0, expiry), value, "REPLACE", "ABSTTL")
+                    restore = restore_command(name, value, max(0, expiry), "REPLACE")
                     relay.ask_all([("SELECT", database), _read_only("no"), restore, _read_only("yes")])
         self._flow.copy_again(self._suspects)
 

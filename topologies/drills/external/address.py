@@ -1,9 +1,9 @@
 """Where an external Redis is, and how to log in. It needs nothing but redis-py, because the client process uses it too."""
 
 from dataclasses import dataclass, field
-from ipaddress import ip_address
 
 from topologies.servers.connect import ANY_NAME, ForeignTls
+from topologies.util.addresses import is_ip_address
 
 Server = tuple[str, int]
 
@@ -40,7 +40,7 @@ class Address:
             return ForeignTls(self.certificate, host)
         if self.is_private_ca:
             return ForeignTls(self.certificate, ANY_NAME)
-        if _is_ip_address(host) and not _is_ip_address(self.host):
+        if is_ip_address(host) and not is_ip_address(self.host):
             return ForeignTls(self.certificate, self.host)
         return ForeignTls(self.certificate, host)
 
@@ -52,11 +52,3 @@ class Address:
 def name_of(server: Server) -> str:
     host, port = server
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
-
-
-def _is_ip_address(host: str) -> bool:
-    try:
-        ip_address(host)
-    except ValueError:
-        return False
-    return True
