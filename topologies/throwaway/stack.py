@@ -125,7 +125,8 @@ def _start(client: Any, pool: Executor, plan: Plan, held: ExitStack) -> Throwawa
     Primaries start first: in a cluster they refuse writes for two seconds, and the remaining work fits into that time.
     """
     secrets = _new_secrets(plan)
-    endpoints = [endpoint_description(plan, entry) for entry in planned_endpoints(plan)]
+    # Pulumi's provider ignores `pids`, so a deployed endpoint has no such limit, and one here would count as drift.
+    endpoints = [replace(endpoint_description(plan, entry), pids=None) for entry in planned_endpoints(plan)]
     containers = [leased(found) for found in (*(node_description(plan, node) for node in plan.nodes), *endpoints)]
     volumes = {plan.config_volume: plan.labels} | {node.volume: node.labels for node in plan.nodes}
     first = [container for container in containers if container.name in {node.container for node in plan.primaries[:AT_ONCE]}]
