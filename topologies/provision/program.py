@@ -44,6 +44,7 @@ from topologies.spec.changed_fields import changed_fields
 from topologies.spec.checks import check
 from topologies.spec.fields.stack import Spec
 from topologies.spec.host_names import LOCAL_HOST
+from topologies.spec.problems import STRICT
 from topologies.stack.absent_hosts import absent_hosts, name_of
 from topologies.stack.deployed_spec import deployed_spec
 from topologies.stack.inventory import Inventory
@@ -55,9 +56,6 @@ from topologies.stack.pulumi_cli.virtualenv import require_virtualenv
 from topologies.stack.spec_project import PREVIEW_VARIABLE, SpecProject
 from topologies.stack.stack_config import OWNER_KEY, PROJECT
 from topologies.util.byte_sizes import format_bytes
-
-STRICT = "REDIS_TOPOLOGIES_STRICT"
-"""Environment variable: 1 refuses specs with warnings, such as a weak quorum. For continuous integration."""
 
 
 def run() -> None:

@@ -1,11 +1,13 @@
 """Pulumi's resource options and flags on one running stack of a user's program. Its key exists in memory alone."""
 
 import inspect
+import json
 import os
 import re
 
 import pulumi
 import pytest
+import redis
 
 from tests.live.harness import engine, run
 from tests.live.provision.test_renaming import new_project
@@ -71,7 +73,9 @@ def up_as_previewed(shop, code):
 
 def assert_settled(shop):
     shop.pulumi("preview", "--expect-no-changes").ok()
-    shop.assert_has_its_key()
+    url = json.loads(shop.pulumi("stack", "output", "connection", "--show-secrets").ok().output)["host"]["url"]
+    with redis.Redis.from_url(url) as client:
+        assert client.set("kept", "yes", get=True) == b"yes", "the URL leads to a primary with the data"
 
 
 @pytest.fixture(scope="module")
@@ -145,7 +149,8 @@ def test_a_node_is_replaced_on_request(shop, flag, number):
     before = [node.id for node in nodes(shop)]
     shop.pulumi("up", "--yes", "--skip-preview", flag, urn_of(f"node-{number}")).ok()
     assert [node.id != former for node, former in zip(nodes(shop), before, strict=True)] == [number == 1, number == 2]
-    shop.pulumi("up", "--yes", "--skip-preview").ok()
+    if flag == "--target-replace":  # it leaves out the convergence
+        shop.pulumi("up", "--yes", "--skip-preview").ok()
     assert_settled(shop)
 
 

@@ -22,6 +22,7 @@ def transform(**inputs):
 def transformation(**inputs):
     def change(args):
         if isinstance(args.resource, pulumi_docker.Container):
+            pulumi_docker.get_network(name="bridge")  # lets the event loop run while the component is being declared
             args.props.update(inputs)
             return pulumi.ResourceTransformationResult(args.props, args.opts)
     return change

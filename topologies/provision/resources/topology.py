@@ -153,7 +153,11 @@ class Topology(pulumi.ComponentResource):
     @_short_stack_traces()
     def __init__(self, name: str, args: TopologyArgs, opts: pulumi.ResourceOptions | None = None) -> None:
         self._transforms = Transforms(self, args)
-        super().__init__(COMPONENT_TYPE, name, None, self._transforms.delaying_children(opts or pulumi.ResourceOptions()))
+        with self._transforms.declaring(opts or pulumi.ResourceOptions()) as own_opts:
+            super().__init__(COMPONENT_TYPE, name, None, own_opts)
+            self._declare_children(args)
+
+    def _declare_children(self, args: TopologyArgs) -> None:
         plan = args.plan
         base = _foundation(args, self._transforms.outcome, self)
         containers = _nodes(args, base, self)

@@ -4,9 +4,10 @@ A container that stays ignores all changes of its inputs, and therefore those of
 before any gate or container is registered, and a digest of their changes becomes part of the container's revision.
 """
 
+import asyncio
 import copy
-from collections.abc import Callable, Collection, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any
@@ -56,6 +57,7 @@ class Transforms:
         self._chain = TransformChain(component, self._restore_options)
         self._containers: dict[str, DeclaredContainer] = {}
         self._outdated: set[str] = set()
+        self._is_declared = asyncio.Event()
         self.outcome: pulumi.Output[Outcome] = pulumi.Output.from_input(self._decide())
 
     @staticmethod
@@ -65,8 +67,9 @@ class Transforms:
             raise TypeError("the parent of a container must be the component of its stack")
         return transforms
 
-    def delaying_children(self, opts: pulumi.ResourceOptions) -> pulumi.ResourceOptions:
-        """Options with which the component's first children wait for the `outcome`, so that a refusal changes nothing."""
+    @contextmanager
+    def declaring(self, opts: pulumi.ResourceOptions) -> Iterator[pulumi.ResourceOptions]:
+        """Yield options for the component, with which its children wait for the `outcome`: a refusal must change nothing."""
         no_resources: pulumi.Output[Any] = self.outcome.apply(lambda _outcome: [])
 
         def delay(child: pulumi.ResourceTransformationArgs) -> pulumi.ResourceTransformationResult | None:
@@ -78,7 +81,10 @@ class Transforms:
 
         own = copy.copy(opts)
         own.transformations = [delay, *(own.transformations or ())]
-        return own
+        try:
+            yield own
+        finally:
+            self._is_declared.set()
 
     def add(self, name: str, container: DeclaredContainer) -> pulumi.Output[str]:
         """Return the digest of what the transforms change on this container."""
@@ -86,6 +92,7 @@ class Transforms:
         return self.outcome.apply(lambda outcome: outcome.digests.get(name, ""))
 
     async def _decide(self) -> Outcome:
+        await self._is_declared.wait()  # a transformation that calls an invoke lets the event loop run earlier
         await self._component.urn.future()
         if is_mocked():  # mocks run no `transforms`, and have no containers to replace
             return Outcome()
