@@ -84,6 +84,10 @@ class Load:
         sent, acknowledged = self._times[key]
         return not any(acknowledged >= start and sent <= end for start, end in self._crashes)
 
+    def follow(self, access: Access) -> None:
+        """Use the inventory after an update. On several hosts, new nodes can be reached only through their published ports."""
+        self._access = access
+
     def wait_for(self, count: int, seconds: float = 30) -> None:
         """Wait until `count` writes were acknowledged in all."""
 

@@ -50,8 +50,9 @@ def change(stack: Stack, spec: Mapping[str, Any], prefix: str) -> None:
         load.wait_for(200)
         stack.write_spec(spec)
         stack.script("up").ok()
+        access = stack.access()
+        load.follow(access)
         load.wait_for(len(load.ledger.acknowledged) + 200)
-    access = stack.access()
     assert copies_share_no_host(access)
     assert lost(access, load.ledger) == []
 
