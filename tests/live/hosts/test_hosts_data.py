@@ -45,14 +45,15 @@ def stack(machines: Machines, request: pytest.FixtureRequest, tmp_path_factory: 
         yield made
 
 
-def await_backup(stack: Stack) -> None:
-    """Wait until the agent has made another backup."""
+def await_backup(stack: Stack) -> str:
+    """Wait until the agent has made another backup, and return its id."""
 
     def newest() -> str:
         return max((row["id"] for row in listed(stack) if row["state"] == "complete"), default="")
 
     before = newest()
     wait_until("a backup", lambda: "" if newest() > before else f"the newest is {before}", BACKUP_SECONDS, 5)
+    return newest()
 
 
 @pytest.mark.timed
@@ -111,8 +112,9 @@ def test_a_flushall_is_undone_from_the_archive_of_the_files_on_all_hosts(stack: 
 
 def test_another_stack_on_these_hosts_begins_with_a_backup(stack: Stack) -> None:
     ledger = fill(stack.access(), "restored")
-    made = json.loads(stack.script("backup", "create", "--json").ok().output)
-    source = {"stack": stack.name, "backup": made["id"]}
+    # `backup create` would be refused whenever the agent works, which it does every minute.
+    await_backup(stack)  # this one may have begun before the keys were written
+    source = {"stack": stack.name, "backup": await_backup(stack)}
     with beside(stack, "copy", {**SPEC, "restore_from": source}) as copy:
         copy.script("up").ok()
         assert lost(copy.access(), ledger) == []
