@@ -87,7 +87,7 @@ def test_two_projects_from_the_same_files_would_share_the_override(stack, shell)
     assert not list(shell.folder.glob("compose.*.yaml"))
 
 
-@pytest.mark.parametrize("way", ["-f", "several --from", "COMPOSE_FILE", "--env-file"])
+@pytest.mark.parametrize("way", ["-f", "several --from", "COMPOSE_FILE", "--env-file", "a link"])
 def test_the_name_is_found_beside_other_options(shell, way):
     deploy = shell.folder / "deploy"
     deploy.mkdir()
@@ -104,6 +104,10 @@ def test_the_name_is_found_beside_other_options(shell, way):
         options, sources = [], ["--from", "deploy/compose.yaml"]
     elif way == "--env-file":
         options += ["--env-file", "prod.env"]
+    elif way == "a link":
+        link = shell.folder.with_name("current")
+        link.symlink_to(shell.folder)
+        options = ["-f", f"{link}/compose.yaml", "-f", f"{link}/more.yaml"]
     name = shell.start(*options)
     assert f"{name}-redis-1" in shell.toolkit("init", "shop", *sources)
     assert (shell.folder / "shop.password").read_text() == ("of-production\n" if way == "--env-file" else "secret\n")
