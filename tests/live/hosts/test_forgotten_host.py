@@ -132,6 +132,8 @@ def test_its_nodes_stop_by_themselves_and_the_advice_brings_their_writes_back(ma
             print(operator.user.run(*shlex.split(command)))
         assert operator.run("cli", "EXISTS", *written) == f"{len(written)}\n"
         assert operator.warning() == ""
-        assert operator.logins(), "the host has no node"
+        assert f"hosts resume {LOST}" in advice
+        # Two nodes on three hosts are spread evenly without this host, so neither moves.
+        assert bool(operator.logins()) == (topology != "replication")
     finally:
         operator.attempt("down", "--data", "delete")
