@@ -5,12 +5,12 @@ from pathlib import Path
 
 import certifi
 import pytest
-from topologies.security.certificate_authority import new_authority
 
 from topologies.errors import InvalidInput, UsageError
 from topologies.migration.authorities import CERTIFICATE
 from topologies.migration.source_login import LoginFiles
 from topologies.scripting import read_address
+from topologies.security.certificate_authority import new_authority
 from topologies.servers.connect import ANY_NAME
 
 URL = "rediss://cache.test:6379"
