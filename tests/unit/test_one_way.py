@@ -23,7 +23,7 @@ RULES = {
         },
     ),
     "unpack archives with docker/containers/unpack.py": (r"\.extract(all)?\(|unpack_archive\(", set()),
-    "read sockets with util/tcp_sockets.py": (r'"0A"', {"util/tcp_sockets.py", "verify/listening_ports.py"}),
+    "read sockets with util/tcp_sockets.py": (r'"0A"', {"util/tcp_sockets.py"}),
     "use Report from progress.py": (r"(?m)^\w+ = Callable\[\[str\], None\]", {"util/progress.py"}),
     "read replies through a ServerConnection": (
         r"\.read_response\(",

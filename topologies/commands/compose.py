@@ -23,8 +23,8 @@ from topologies.docker.images.provide import provide_image
 from topologies.errors import CheckFailed, ToolkitError, UsageError
 from topologies.health.observing.observation import observe_stack
 from topologies.migration.cut_over import cut_over
-from topologies.migration.kept_password import accepts_login_of
 from topologies.migration.record import Record, read_record
+from topologies.migration.same_password import accepts_login_of
 from topologies.migration.source_server import Login
 from topologies.operations.saving import save_copied_keys
 from topologies.plan.nodes import FORWARDER_LABEL

@@ -40,10 +40,10 @@ from topologies.migration.application_changes import application_changes, usage_
 from topologies.migration.copy_and_follow import copy_source, foresee_stack_problems
 from topologies.migration.cut_over import Switch, confirm, cut_over, go_back
 from topologies.migration.fitting_spec import FittingSpec, fitting_spec, unfit
-from topologies.migration.kept_password import password_notes, with_kept_password
 from topologies.migration.module_obstacles import TargetModules
 from topologies.migration.obstacles import foresee_detours, foresee_refusals
 from topologies.migration.release import recorded_source
+from topologies.migration.same_password import password_notes, with_same_password
 from topologies.migration.source import Source, SourceAddress, find_source
 from topologies.migration.source_facts import SourceFacts, read_facts
 from topologies.migration.source_flows import Status, Watch, now_ms
@@ -153,7 +153,7 @@ def with_source_password(fitting: FittingSpec, login: Login, file: Path | None) 
     source = {"file": str(file.absolute())} if file and is_lasting else {"env": PASSWORD}
     is_missing = not is_lasting and os.environ.get(PASSWORD) != login.password
     notes = [f"export {PASSWORD} with the password of the source before `up`, which reads it there"] if is_missing else []
-    return FittingSpec(with_kept_password(fitting.data, login, source), (*fitting.notes, *notes))
+    return FittingSpec(with_same_password(fitting.data, login, source), (*fitting.notes, *notes))
 
 
 def with_present_version(stack: Stack) -> Spec:

@@ -2,11 +2,9 @@
 
 import json
 import subprocess
-import sys
 from collections.abc import Collection, Mapping
 from contextlib import closing, suppress
 from graphlib import TopologicalSorter
-from ipaddress import IPv6Address, ip_address
 from pathlib import Path
 from tempfile import TemporaryFile
 from typing import Any
@@ -22,6 +20,7 @@ from topologies.docker.images.image_recipes import FORWARDER_IMAGE
 from topologies.errors import CheckFailed
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.util.progress import Report
+from topologies.util.tcp_sockets import parse_sockets
 
 KILLED = 137
 LAST_LINES = 5
@@ -48,18 +47,7 @@ def run_compose(project: ComposeProject, override: Path | None, *arguments: str)
 
 def peers_of(sockets: str, port: int) -> set[str]:
     """The addresses that are connected to a local port, from the text of /proc/net/tcp and /proc/net/tcp6. Pure."""
-    peers = set()
-    for row in map(str.split, sockets.splitlines()):
-        if not row[1].endswith(f":{port:04X}"):
-            continue
-        digits = row[2].partition(":")[0]
-        words = (int(digits[start : start + 8], 16) for start in range(0, len(digits), 8))
-        address = ip_address(b"".join(word.to_bytes(4, sys.byteorder) for word in words))
-        if isinstance(address, IPv6Address):
-            address = address.ipv4_mapped or address
-        if not address.is_unspecified:
-            peers.add(str(address))
-    return peers
+    return {entry.remote_address for entry in parse_sockets(sockets) if entry.local_port == port and entry.remote_port}
 
 
 def client_services(

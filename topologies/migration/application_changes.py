@@ -3,7 +3,7 @@
 import json
 from collections.abc import Iterator, Mapping
 
-from topologies.migration.kept_password import accepts_login_of, user_in_stack
+from topologies.migration.same_password import accepts_login_of, user_in_stack
 from topologies.migration.served import denied_commands, lacking_parameters, missing_commands
 from topologies.migration.source import Source
 from topologies.migration.source_facts import HIDDEN_CALLS, HIDDEN_PARAMETERS, SourceFacts, read_facts

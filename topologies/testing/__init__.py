@@ -4,7 +4,7 @@
 
     with sandbox(topology="cluster") as stack:
         client = redis.RedisCluster.from_url(stack.url)
-        stack.crash_primary()
+        stack.crash()
         stack.wait_until_healthy()
 
 The names are loaded on first use, because every run of pytest imports this package for its plugin.

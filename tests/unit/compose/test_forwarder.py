@@ -102,7 +102,7 @@ def test_a_spared_client_also_spares_its_proxy():
 def socket_row(port, peer):
     packed = ip_address(peer).packed
     digits = "".join(f"{int.from_bytes(packed[start : start + 4], sys.byteorder):08X}" for start in range(0, len(packed), 4))
-    return f"0: {'0' * len(digits)}:{port:04X} {digits}:C350 01\n"
+    return f"0: {'0' * len(digits)}:{port:04X} {digits}:{0 if peer == '::' else 50000:04X} 01 0:0 0:0 0 0 0 1\n"
 
 
 def test_peers_are_read_from_both_tables_of_sockets():

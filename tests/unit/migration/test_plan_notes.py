@@ -8,7 +8,7 @@ from tests.unit.migration.test_fitting_spec import PLAIN
 from topologies.commands.migrate import PASSWORD, with_source_password
 from topologies.errors import UsageError
 from topologies.migration.fitting_spec import fitting_spec
-from topologies.migration.kept_password import password_notes
+from topologies.migration.same_password import password_notes
 from topologies.migration.source_server import Login
 from topologies.spec.load import parse_spec
 

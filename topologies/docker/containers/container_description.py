@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from topologies.docker.engine.docker_cli import docker_command, has_docker_command, stand_in_command
+from topologies.docker.engine.docker_cli import api_process_command, docker_command, has_docker_command
 from topologies.docker.engine.docker_client import address_of
 from topologies.docker.engine.docker_context import configured_proxies
 from topologies.spec.host_names import LOCAL_HOST
@@ -170,7 +170,7 @@ def run_command(description: ContainerDescription, host: str = LOCAL_HOST) -> li
     if description.health or description.restart != "no":
         raise ValueError("a container that ends with its caller has no health check and is not restarted")
     if not has_docker_command():
-        return [*stand_in_command(host), "run", json.dumps({"Name": description.name, **api_config(description)})]
+        return [*api_process_command(host), "run", json.dumps({"Name": description.name, **api_config(description)})]
     memory = description.memory_mib and f"{description.memory_mib}m"
     single = {
         "name": description.name, "hostname": description.hostname, "user": description.user, "network": description.network,

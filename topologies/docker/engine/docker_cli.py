@@ -34,7 +34,7 @@ def has_docker_command() -> bool:
     return shutil.which("docker") is not None
 
 
-def stand_in_command(host: str = LOCAL_HOST) -> list[str]:
+def api_process_command(host: str = LOCAL_HOST) -> list[str]:
     """Return the argv prefix of `api_process.py`. It needs no `docker` command, but takes several times as long to start."""
     address = address_of(host)
     engine = relayed(address) if address.startswith(SSH) else host
@@ -45,7 +45,7 @@ def exec_command(container: str, host: str = LOCAL_HOST) -> list[str]:
     """Return the argv prefix that runs a program in a running container, with its input and output."""
     if has_docker_command():
         return [*docker_command(host), "exec", "--interactive", container]
-    return [*stand_in_command(host), "exec", container]
+    return [*api_process_command(host), "exec", container]
 
 
 def require_no_other_context(hosts: Iterable[str]) -> None:

@@ -16,7 +16,7 @@ def user_in_stack(login: Login, spec: Mapping[str, Any]) -> str | None:
     return user if login.password and user in (APPLICATION_USER, *spec.get("users", ())) else None
 
 
-def with_kept_password(spec: Mapping[str, Any], login: Login, source: Mapping[str, str]) -> dict[str, Any]:
+def with_same_password(spec: Mapping[str, Any], login: Login, source: Mapping[str, str]) -> dict[str, Any]:
     """The spec with the password of `login`, which `up` reads from `source`. Raises UsageError if no user can have it."""
     if not (user := user_in_stack(login, spec)):
         reason = f"the stack has no user {login.user} for applications" if login.password else "this login has no password"
