@@ -14,6 +14,7 @@ from rich.console import Console
 from rich.table import Table
 
 from topologies.commands._command import JsonOption, StackOption, make_console, new_app, print_json
+from topologies.commands._console import new_table
 from topologies.drills import run_drills as drills
 from topologies.drills.definition import catalogue
 from topologies.drills.drill_file import drill_named, json_schema
@@ -22,7 +23,7 @@ from topologies.drills.external.external_redis import TIMEOUT_SECONDS, ExternalR
 from topologies.drills.external.layout import Layout, LoginRefused, discover
 from topologies.drills.external.scenario import Waits, announcement, load_for
 from topologies.drills.faults.heal import heal_stack, wait_until_healed
-from topologies.drills.faults.host_loss import PowerSwitch
+from topologies.drills.faults.power_switch import PowerSwitch
 from topologies.drills.judge.verdict import Verdict
 from topologies.drills.leftover_keys import remove_leftover_keys
 from topologies.drills.load.load_plan import KEY_PREFIX, Load, required_acks
@@ -103,7 +104,7 @@ def list_drills(as_json: JsonOption = False) -> None:
     if as_json:
         print_json([drill.model_dump(mode="json") for drill in found.values()])
         return
-    table = Table("drill", "for", "what is done", box=None, pad_edge=False, header_style="bold")
+    table = new_table("drill", "for", "what is done", ruled=False)
     for drill in found.values():
         table.add_row(drill.name, ", ".join(drill.topologies), drill.description)
     make_console().print(table)
@@ -115,7 +116,7 @@ def list_workloads(as_json: JsonOption = False) -> None:
     if as_json:
         print_json([{"name": one.name, "title": one.title, "twin": one.naive_version_of} for one in WORKLOADS.values()])
         return
-    table = Table("workload", "what it is", "naive version of", box=None, pad_edge=False, header_style="bold")
+    table = new_table("workload", "what it is", "naive version of", ruled=False)
     for one in WORKLOADS.values():
         table.add_row(one.name, one.title, one.naive_version_of or "")
     make_console().print(table)
@@ -400,7 +401,7 @@ def summary_without_journal(result: DrillResult, stack: str) -> dict[str, Any]:
 
 def show_summaries(summaries: Sequence[Mapping[str, Any]]) -> None:
     """Print one row per drill."""
-    table = Table("drill", "result", "what happened", box=None, pad_edge=False, header_style="bold")
+    table = new_table("drill", "result", "what happened", ruled=False)
     for summary in summaries:
         table.add_row(summary["drill"], summary["result"], summary["summary"])
     make_console().print(table)

@@ -7,6 +7,7 @@ from rich.console import Group, RenderableType
 from rich.table import Table
 from rich.text import Text
 
+from topologies.remedies import guide
 from topologies.spec.checks.objectives import without_effect
 from topologies.spec.default_objectives import objectives_of, policy_of
 from topologies.spec.failover_time import FaultKind
@@ -17,7 +18,7 @@ from topologies.spec.objectives import Objectives
 MEASURED = "measured only"
 OWN = " *"
 """Marks values from the spec."""
-LEGEND = "bound: follows from the timeouts of the spec; `redis-topologies manual guarantees` explains each kind of fault"
+LEGEND = f"bound: follows from the timeouts of the spec; {guide('guarantees')} explains each kind of fault"
 
 
 def objectives_data(spec: Spec) -> dict[str, Any]:

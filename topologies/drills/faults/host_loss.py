@@ -3,7 +3,6 @@
 from topologies.docker.engine.docker_client import docker_client
 from topologies.drills.faults.fault import Declaration, Traits
 from topologies.drills.faults.fault_failed import FaultFailed
-from topologies.drills.faults.power_switch import PowerSwitch as PowerSwitch  # noqa: PLC0414 - the command imports it here
 from topologies.drills.faults.process import Crash
 from topologies.errors import Unreachable
 from topologies.util.waiting import retry
