@@ -20,11 +20,11 @@ STACK=shop NODE=node-1 ADDRESS={ME} PORT=6379 LINK_PORT=6379 TLS_MODE=off PEERS=
 TOPOLOGY=sentinel RESTART=immediate SENTINELS='' FAILOVER_BOUND_SECONDS={BOUND_SECONDS}
 for script in common data_files role confirm promotion kept_files history replicas newer_copy blank_member
 do . "$0/$script.sh"; done
-DATA=$PWD/data shared=$PWD HISTORIES=$PWD/data/histories START_ANYWAY=$PWD/data/start-anyway WAITING=$PWD/waiting now=0
+DATA=$PWD/data shared=$PWD HISTORIES=$PWD/data/histories START_ANYWAY=$PWD/data/start-anyway WAITING=$PWD/waiting clock=0
 ask() {{ cat "$2.$4${{5:+.$5}}" 2>/dev/null; }}
 change() {{ $3 "$1" && echo "sent to $1: $4 ${{5:-}}"; }}
-seconds() {{ echo "$now"; }}
-sleep() {{ [ $((now += 1)) -lt 20 ] || exit {STILL_WAITING}; }}
+seconds() {{ echo "$clock"; }}
+sleep() {{ [ $((clock += 1)) -lt 20 ] || exit {STILL_WAITING}; }}
 alive() {{ :; }}
 yield() {{ yield_to_newer_copy "$(last_role "$(saved_role_line)")"; }}
 """
@@ -110,8 +110,8 @@ def test_a_log_that_was_switched_off_by_hand_is_older_than_a_replica(node) -> No
 NAMED = """
 SENTINELS='s1 s2 s3' SENTINEL_PORT=26379 SERVICE=main
 is_standby() { false; }
-write_server_conf() { echo "starts after $now s"; }
-now_ms() { echo $((now * 1000)); }
+write_server_conf() { echo "starts after $clock s"; }
+now_ms() { echo $((clock * 1000)); }
 """
 
 
@@ -126,7 +126,7 @@ def test_a_named_primary_that_would_start_as_a_replica_waits_for_its_successor(n
     node.replica()
     name_as_primary(node, ME)
     assert f"starts after {BOUND_SECONDS} s" in node.run(f"{NAMED}settle_role").stdout, "without a failover"
-    assert "starts after 1 s" in node.run(f'{NAMED}is_replaced() {{ [ "$now" -ge 1 ]; }}; settle_role').stdout
+    assert "starts after 1 s" in node.run(f'{NAMED}is_replaced() {{ [ "$clock" -ge 1 ]; }}; settle_role').stdout
 
 
 @pytest.mark.parametrize(("named", "down_seconds", "third"), [(THIRD, 1, ""), (ME, -1, ""), (ME, 1, "role:master\r\n")])
