@@ -64,6 +64,7 @@ class Recording:
                     history=history,
                     remarks=self.remarks,
                     report_progress=self._report_progress,
+                    keys_before=target.count_keys(),
                 )
 
     def _first_record(self, target: Description, clock: HistoryClock) -> Start:

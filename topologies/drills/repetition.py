@@ -50,6 +50,8 @@ class RepetitionRun:
     history: HistoryFile
     remarks: Remarks
     report_progress: Report
+    keys_before: int | None
+    """Counted before the load begins, and before a fault prepares keys of its own."""
     _operations: int = 0
 
     def now(self) -> int:
@@ -58,7 +60,7 @@ class RepetitionRun:
     def begin(self, steady_seconds: float) -> None:
         """Start the load, and let it run undisturbed."""
         self.history.add(Phase(self.now(), "begin", self.number))
-        self._record_key_count("before")
+        self._record_key_count("before", self.keys_before)
         self.load.begin()
         self.phase("steady")
         self.hold(steady_seconds)
@@ -136,10 +138,9 @@ class RepetitionRun:
                 f"{plural(left, 'key')} of the drill could not be removed from {self.target.description.name}"
             )
         else:
-            self._record_key_count("after")
+            self._record_key_count("after", self.target.count_keys())
 
-    def _record_key_count(self, moment: Literal["before", "after"]) -> None:
-        keys = self.target.count_keys()
+    def _record_key_count(self, moment: Literal["before", "after"], keys: int | None) -> None:
         if keys is not None:
             self.history.add(KeyCount(self.now(), moment, keys))
 
