@@ -1,12 +1,7 @@
 # Before a primary stops, a replica in sync takes over, so that writes pause for milliseconds and none is lost.
 # This takes about HANDOVER_SECONDS at most, and does not wait for a node that is stopping too.
-# Begin to read at `hand_over`. Its steps share these variables, of which the last two outlast it:
-#   deadline                   in `seconds`
-#   answering, replicas        the replicas before and at the pause of writes
-#   last_history, last_offset  what a successor must have, from `pause_for_successor`
-#   voters                     the views of the sentinels
-#   obstacle                   why the last step has failed
-#   successor, handed_over     the chosen replica, and `yes` once it has taken over
+# Begin to read at `hand_over`. A DEADLINE is in `seconds`. A step that fails sets `obstacle` to the reason.
+# For the rest of the stop, `successor` is the chosen replica, and `handed_over` is `yes` once it has taken over.
 HANDOVER_SECONDS=6
 PAUSE_MS=86400000 # until the server ends, however long this script is held up: it must not acknowledge what its successor lacks
 REWRITE_SECONDS=8
@@ -112,18 +107,23 @@ is_choice_made() {
     return 0
 }
 
-in_time() { await $((deadline - $(seconds))) "$@"; }
+# in_time DEADLINE CONDITION…
+in_time() {
+    local deadline="$1"
+    shift
+    await $((deadline - $(seconds))) "$@"
+}
 
 # A replica is marked too, and before its role is read: if it is promoted at this instant, it hands over in its turn.
 hand_over() {
-    local deadline began_ms last_history last_offset answering replicas voters obstacle
+    local deadline began_ms answering obstacle
     deadline=$(($(seconds) + HANDOVER_SECONDS))
     mark_stopping
     if [ -z "$PEERS" ] || [ "$TOPOLOGY" = standalone ]; then
         return 0
     fi
     is_primary 127.0.0.1 || return 0
-    if ! in_time is_choice_made; then
+    if ! in_time "$deadline" is_choice_made; then
         say "no replica became ready in $HANDOVER_SECONDS s: stopping without a successor"
         return 0
     fi
@@ -132,7 +132,7 @@ hand_over() {
         return 0
     fi
     began_ms=$(now_ms)
-    if "hand_over_$TOPOLOGY"; then
+    if "hand_over_$TOPOLOGY" "$deadline" "$successor" "$answering"; then
         handed_over=yes
         me CONFIG SET shutdown-timeout 0 >/dev/null # the successor has everything: do not wait for replicas while clients hang here
         say "handed over to $successor in $(($(now_ms) - began_ms)) ms"
@@ -141,23 +141,32 @@ hand_over() {
     fi
 }
 
-has_changed_places() { [ "$(role_of 127.0.0.1)" = slave ] && is_primary "$successor"; }
+has_changed_places() {
+    local replica="$1"
+    [ "$(role_of 127.0.0.1)" = slave ] && is_primary "$replica"
+}
 
-has_ended() { has_changed_places || [ -z "$(role_of "$successor")" ]; }
+has_election_ended() {
+    local replica="$1"
+    has_changed_places "$replica" || [ -z "$(role_of "$replica")" ]
+}
 
-# The servers pause writes and compare offsets themselves.
+# hand_over_cluster DEADLINE REPLICA: the servers pause writes and compare offsets themselves.
 hand_over_cluster() {
-    obstacle="$successor did not take over"
-    change "$successor" "$PORT" follows_me 'CLUSTER FAILOVER' || return 1
-    in_time has_ended || return 1
-    has_changed_places || return 1
+    local deadline="$1" replica="$2"
+    obstacle="$replica did not take over"
+    change "$replica" "$PORT" follows_me 'CLUSTER FAILOVER' || return 1
+    in_time "$deadline" has_election_ended "$replica" || return 1
+    has_changed_places "$replica" || return 1
     sleep 0.2 # as a replica this node tells clients where to go (MOVED); afterwards they would find nobody
 }
 
-# Pauses writes, and waits until the successor has all of them. The pause is never lifted: a promotion may succeed without an answer.
+# pause_for_successor DEADLINE REPLICA: pauses writes, and waits until that replica has all of them.
+# Sets `last_history` and `last_offset`, which a successor must have, and `replicas` to those that were online.
+# A handover never lifts the pause, because a promotion may succeed without an answer.
 pause_for_successor() {
-    local info
-    obstacle="$successor did not catch up"
+    local deadline="$1" replica="$2" info
+    obstacle="$replica did not catch up"
     replicas=$(online_replicas | cut -d ' ' -f 1)
     [ "$(me CLIENT PAUSE "$PAUSE_MS" WRITE)" = OK ] || return 1
     info=$(me INFO replication) || return 1
@@ -166,46 +175,55 @@ pause_for_successor() {
     if [ -z "$last_history" ] || [ -z "$last_offset" ]; then
         return 1
     fi
-    in_time is_synced "$last_history" "$last_offset" "$successor"
+    in_time "$deadline" is_synced "$last_history" "$last_offset" "$replica"
 }
 
-# The replicas are asked themselves, because this node knows their offsets with a delay of up to a second.
+# have_all_caught_up OFFSET REPLICAS: they are asked themselves, because this node knows their offsets with a delay of up to a second.
 have_all_caught_up() {
-    local replica offset
+    local goal="$1" replicas="$2" replica offset
     for replica in $replicas; do
         offset=$(ask admin "$replica" "$PORT" INFO replication | field master_repl_offset)
-        [ "${offset:-0}" -ge "$last_offset" ] || return 1
+        [ "${offset:-0}" -ge "$goal" ] || return 1
     done
 }
 
+# are_sentinels_calm REPLICA: sets `voters` to their views of a failover to that replica.
 are_sentinels_calm() {
-    voters=$(voter_views "$successor")
+    local replica="$1"
+    voters=$(voter_views "$replica")
     ! is_any_busy "$voters"
 }
 
+# find_promoted_replica REPLICAS: sets `successor`.
 find_promoted_replica() {
-    for successor in $replicas; do is_primary "$successor" && return; done
+    local replicas="$1"
+    for successor in $replicas; do
+        if is_primary "$successor"; then
+            return 0
+        fi
+    done
     return 1
 }
 
-# For sentinels that cannot be led: too few, or deaf to the announcement. SENTINEL FAILOVER may choose any replica, and a second
-# request promotes a second one. The last sentinel is asked first: it will be the last to name the new primary, and clients ask the first.
+# request_failover DEADLINE REPLICA OFFSET REPLICAS: for sentinels that cannot be led, because they are too few or deaf to the
+# announcement. Sets `successor`: SENTINEL FAILOVER may choose any replica, and a second request promotes a second one.
+# The last sentinel is asked first: it will be the last to name the new primary, and clients ask the first.
 request_failover() {
-    local sentinel checked_ms
+    local deadline="$1" replica="$2" offset="$3" replicas="$4" voters sentinel checked_ms
     obstacle="a replica did not catch up"
-    in_time have_all_caught_up || return 1
+    in_time "$deadline" have_all_caught_up "$offset" "$replicas" || return 1
     obstacle="no sentinel could start a failover"
-    are_sentinels_calm || return
+    are_sentinels_calm "$replica" || return
     # shellcheck disable=SC2086 # one line for each address
     for sentinel in $(printf '%s\n' $SENTINELS | sort -r); do
         printf '%s\n' "$voters" | cut -d ' ' -f 2 | grep -qxF "$sentinel" || continue
         checked_ms=$(now_ms) # the request deposes whichever primary that sentinel names
-        case $(voter_view "$successor" "$sentinel" 0 nobody) in busy*) return 1 ;; '') continue ;; esac
+        case $(voter_view "$replica" "$sentinel" 0 nobody) in busy*) return 1 ;; '') continue ;; esac
         is_fresh "$checked_ms" || return
         case $(ask admin "$sentinel" "$SENTINEL_PORT" SENTINEL FAILOVER "$SERVICE") in
             OK | *INPROG* | '') # no answer: it may have begun
                 obstacle="no replica was promoted in time"
-                in_time find_promoted_replica
+                in_time "$deadline" find_promoted_replica "$replicas"
                 return
                 ;;
         esac
@@ -213,13 +231,16 @@ request_failover() {
     return 1
 }
 
+# hand_over_sentinel DEADLINE REPLICA ANSWERING_REPLICAS: changes `successor` if the sentinels promote another replica.
 hand_over_sentinel() {
+    local deadline="$1" replica="$2" answering="$3" voters last_history last_offset replicas
     obstacle="the sentinels have a failover of their own"
-    in_time are_sentinels_calm || return 1
-    pause_for_successor || return
+    in_time "$deadline" are_sentinels_calm "$replica" || return 1
+    pause_for_successor "$deadline" "$replica" || return
     # shellcheck disable=SC2046 # one argument for each address
-    lead_failover "$successor" "$last_history" "$last_offset" "$voters" $(printf '%s\n' "$answering" | cut -d ' ' -f 1) ||
-        request_failover
+    if ! lead_failover "$replica" "$last_history" "$last_offset" "$voters" $(printf '%s\n' "$answering" | cut -d ' ' -f 1); then
+        request_failover "$deadline" "$replica" "$last_offset" "$replicas"
+    fi
 }
 
 sentinels_know() {
@@ -242,38 +263,41 @@ endpoint_routes_here() { me CLIENT LIST | grep -q " name=endpoint:$NODE "; }
 
 # An endpoint closes its clients' connections to this node before they would get READONLY (topologies/endpoint/handover.py).
 release_endpoints() {
+    local new_primary="$1"
     endpoint_routes_here || return 0
-    ask admin "$successor" "$PORT" CLIENT KILL USER monitor >/dev/null
+    ask admin "$new_primary" "$PORT" CLIENT KILL USER monitor >/dev/null
     for _ in 1 2 3 4 5 6 7 8 9 10; do
         endpoint_routes_here || return 0
         sleep 0.02
     done
 }
 
+# may_succeed HISTORY OFFSET NODE
 may_succeed() {
-    local node="$1"
-    is_synced "$last_history" "$last_offset" "$node" && ! is_stopping "$node"
+    local history="$1" offset="$2" node="$3"
+    is_synced "$history" "$offset" "$node" && ! is_stopping "$node"
 }
 
+# hand_over_replication DEADLINE REPLICA
 # The order leaves files that name one primary wherever it is cut short. The other replicas move first, so that none of them confirms
 # this node against the successor. This node is saved as a replica last, when the successor is saved as primary.
 # shellcheck disable=SC2034,SC2046,SC2086 # `send` reads reply_seconds; one argument for each address
 hand_over_replication() {
-    local quick_replicas slow_replicas
+    local deadline="$1" replica="$2" last_history last_offset replicas quick_replicas slow_replicas
     quick_replicas=$(reply_seconds=0.3; for peer in $SHARD_PEERS; do follows_me "$peer" && echo "$peer"; done)
-    pause_for_successor || return
-    repoint_replicas "$successor" $quick_replicas
-    obstacle="$successor was not promoted, or could not save its role"
+    pause_for_successor "$deadline" "$replica" || return
+    repoint_replicas "$replica" $quick_replicas
+    obstacle="$replica was not promoted, or could not save its role"
     # Not `promote`: the successor may stop before it can be asked again, and a transaction would hide a failure to save.
-    change "$successor" "$PORT" may_succeed 'REPLICAOF NO ONE' 'CONFIG REWRITE' || return
-    release_endpoints
-    me REPLICAOF "$successor" "$LINK_PORT" >/dev/null
+    change "$replica" "$PORT" "may_succeed $last_history $last_offset" 'REPLICAOF NO ONE' 'CONFIG REWRITE' || return
+    release_endpoints "$replica"
+    me REPLICAOF "$replica" "$LINK_PORT" >/dev/null
     me CONFIG REWRITE >/dev/null
     slow_replicas=$(printf '%s\n' $SHARD_PEERS $replicas | sort -u | grep -vxF "${quick_replicas:-none}") || return 0
     if [ "$(role_of 127.0.0.1)" = slave ]; then # a replica acknowledges no write
         me CLIENT UNPAUSE >/dev/null
     fi
-    repoint_replicas "$successor" $slow_replicas
+    repoint_replicas "$replica" $slow_replicas
 }
 
 is_rewritten() { ! me INFO persistence | grep -qE '^aof_rewrite_(in_progress|scheduled):1'; }
