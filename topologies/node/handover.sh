@@ -119,6 +119,7 @@ hand_over() {
     local deadline began_ms answering obstacle
     deadline=$(($(seconds) + HANDOVER_SECONDS))
     mark_stopping
+    finish_switchover "$deadline"
     if [ -z "$PEERS" ] || [ "$TOPOLOGY" = standalone ]; then
         return 0
     fi

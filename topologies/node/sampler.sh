@@ -31,12 +31,18 @@ condense() { if command -v awk >/dev/null; then awk -W interactive "$CONDENSE"; 
 # A node without peers has no offset to record.
 sample_replication() {
     # shellcheck disable=SC2034 # `send` reads it
-    local reply_seconds=$((2 * SECONDS_PER_LOGIN)) rate pause
+    local reply_seconds=$((2 * SECONDS_PER_LOGIN)) rate pause began
     while sleep 0.25; do
         command . "$config/node.env"
         if [ -n "$PEERS" ]; then rate=4 pause=0.25; else rate=1 pause=1; fi
         echo "samples_per_second:$rate" || return # its reader has died
+        began=$(seconds)
         ask monitor 127.0.0.1 "$PORT" -e -r $((rate * SECONDS_PER_LOGIN)) -i "$pause" INFO persistence replication
+        # A command that asks for a switchover ends the login early (switchover.sh).
+        if [ "$TOPOLOGY" = sentinel ] && [ $(($(seconds) - began)) -lt $((SECONDS_PER_LOGIN - 1)) ]; then
+            true > "$ASKED"
+            kill -WINCH "$watcher_pid"
+        fi
     done
 }
 

@@ -1,4 +1,4 @@
-# A primary under Sentinel leads the failover to `successor` itself, after its crash (crash.sh) or before its stop (handover.sh).
+# A primary under Sentinel leads the failover to `successor` itself, after its crash (crash.sh) or in a handover (handover.sh).
 # It uses the messages of a sentinel: it wins a majority for a new epoch, promotes the replica, and announces the result.
 # SENTINEL FAILOVER would take no vote, choose by old offsets, and need a second to notice the promotion.
 #

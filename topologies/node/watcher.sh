@@ -93,6 +93,7 @@ run_watcher() {
                 keep_running "$task"
             fi
         done
+        review_switchover
         review_files
         review_hosts
         resume_standby_jobs

@@ -1,8 +1,8 @@
 """A planned change of primary (switchover), or a forced one when the primary is gone (takeover); both sides confirm it by ROLE.
 
-Sentinel's own FAILOVER does not pause the old primary, and asking a second sentinel promotes a second replica: 11,413 of 50,146
-acknowledged writes were lost in a trial. So writes are paused, the replicas catch up, one sentinel is asked once, and the result
-is confirmed. In a cluster the server does this itself (CLUSTER FAILOVER), but its OK means accepted, not done.
+In a cluster the servers do it themselves (CLUSTER FAILOVER), but their OK means accepted, not done. Under Sentinel the primary's
+supervisor does it, as before a stop. Where it cannot, one sentinel is asked once while writes are paused: SENTINEL FAILOVER
+does not pause the old primary, and asking a second sentinel promotes a second replica.
 """
 
 import logging
@@ -30,10 +30,10 @@ from topologies.health.observing.slots import cluster_slots
 from topologies.remedies import Remedy
 from topologies.servers.elections import election_seconds, has_recent_election
 from topologies.servers.node_connections import Command, Fleet, Link
-from topologies.servers.replies import Replication, Reply, items, pairs, sentinel_entry
+from topologies.servers.replies import Replication, items, pairs, sentinel_entry, text
 from topologies.servers.replies import role as parse_role
-from topologies.servers.sentinel_hello import pass_on_primary
 from topologies.servers.server_connection import Refused, TimedOut
+from topologies.servers.switchover_request import request_switchover
 from topologies.stack.inventory import Access, Inventory, NodeEntry, SentinelSettings, Topology
 from topologies.util.progress import Report
 from topologies.util.waiting import Deadline, wait_until
@@ -42,11 +42,6 @@ POLL_SECONDS = 0.004
 KEEP_UP_SECONDS = 1.0
 """Once one replica has kept up, the others get this long."""
 CATCH_UP_SECONDS = 5.0
-GOOD_MOMENT_SECONDS = 4.0
-GOOD_AGE_MS = range(560, 680)
-TOGETHER_MS = 150
-DEAD_AGE_MS = 12_000
-INFO_MS, ORDINARY_INFO_MS = 1_000, 10_000
 CONFIRM_SECONDS = 15.0
 BARRED, PREFERRED, ORDINARY = "0", "1", "100"
 """replica-priority: sentinels promote the lowest number, but never 0; 100 is the server's default."""
@@ -58,9 +53,9 @@ log = logging.getLogger(__name__)
 class Switch:
     """The plan: `to` becomes primary of `shard`. `old` is its primary now; None when the shard has none.
 
-    `named`: the user chose `to`. Otherwise sentinels may choose another replica that is in sync.
+    `named`: `to` is certain. Only in a takeover may sentinels choose another replica that is in sync.
     `stale`: `to` has not been in sync since its start. It counts as named, because sentinels would not choose it.
-    `successors`: the replicas of which one becomes primary. Writes are paused for these alone.
+    `successors`: the replicas of which one becomes primary.
     """
 
     shard: int
@@ -131,7 +126,7 @@ def decide(
 
 
 def describe(switch: Switch, topology: Topology) -> str:
-    """Describe a switch in one line. Sentinels choose the successor unless the user has named one."""
+    """Describe a switch in one line. In a takeover, sentinels choose the successor unless the user has named one."""
     by_sentinels = topology == "sentinel" and not switch.named
     successor = "the replica that the sentinels choose" if by_sentinels else switch.to.name
     return f"shard {switch.shard}: {switch.old.name if switch.old else 'nobody'} -> {successor}"
@@ -182,8 +177,8 @@ def switchover(
         if inventory.cluster:
             new = _promote_in_cluster(fleet, inventory, switch)
         elif sentinels_that_know(observation, inventory, switch.to.name):
-            new = _promote_by_sentinel(fleet, inventory, switch)
-            _inform_sentinels(fleet, observation, inventory, new)
+            new = _promote_by_primary(fleet, switch, report) or _promote_by_sentinel(fleet, inventory, switch)
+            _await_sentinels(fleet, inventory, new)
         else:
             _stop_watching(fleet, observation, inventory)
             new = _promote_directly(fleet, inventory, switch)
@@ -203,9 +198,9 @@ def _with_volumes(observation: Observation, inventory: Inventory) -> Observation
 
 
 def _with_successors(fleet: Fleet, inventory: Inventory, observation: Observation, switch: Switch) -> Switch:
-    """Find the replicas that may be promoted. This happens while writes continue, so that no client waits for a silent one.
+    """Find the replicas that may be promoted: for a planned switchover, one that keeps up.
 
-    If a replica does not keep up, the successor is named, and the sentinels cannot choose that replica.
+    This happens while writes continue, so that no client waits for a silent replica.
     """
     replicas = [name for name in live_shards(observation, inventory)[switch.shard].replicas if observation.of(name).reachable]
     if switch.old is None or switch.takeover:
@@ -220,8 +215,6 @@ def _with_successors(fleet: Fleet, inventory: Inventory, observation: Observatio
     if not (able := [node for node in map(inventory.node, asked) if node not in behind]):
         reason = f"{' and '.join(asked)} cannot keep up with {old.name}, so nothing was changed"
         raise CheckFailed(reason, Remedy.STATUS(inventory.stack))
-    if len(able) == inventory.replicas and not switch.named:
-        return replace(switch, successors=tuple(able))
     to = switch.to if switch.to in able else able[0]
     return replace(switch, to=to, named=True, successors=(to,))
 
@@ -233,10 +226,17 @@ def _stop_watching(fleet: Fleet, observation: Observation, inventory: Inventory)
             fleet.links[node.name].ask("SENTINEL", "REMOVE", inventory.sentinel.service)
 
 
-def _inform_sentinels(fleet: Fleet, observation: Observation, inventory: Inventory, new: NodeEntry) -> None:
-    watching = [node.name for node in observation.nodes if node.sentinel and node.sentinel.watched]
-    if inventory.sentinel:
-        pass_on_primary(fleet, watching, inventory.sentinel.service, new.address)
+def _await_sentinels(fleet: Fleet, inventory: Inventory, new: NodeEntry) -> None:
+    """Wait until a sentinel sends clients to the new primary. It tells the others."""
+    service = inventory.sentinel.service if inventory.sentinel else ""
+
+    def is_named() -> bool:
+        names = [sentinel.name for sentinel in inventory.sentinels]
+        answers = fleet.each(lambda link: link.ask("SENTINEL", "GET-MASTER-ADDR-BY-NAME", service), names)
+        addresses = [answer for answer in answers.values() if isinstance(answer, list)]
+        return any(inventory.at(text(host), int(text(port))) == new for host, port in addresses)
+
+    _await(is_named, CONFIRM_SECONDS, f"a sentinel that names {new.name}")
 
 
 def _outwait_elections(fleet: Fleet, inventory: Inventory, observation: Observation, shard: int, report: Report) -> bool:
@@ -329,6 +329,23 @@ def _await_in_sync(fleet: Fleet, old: NodeEntry, successors: Iterable[NodeEntry]
     _await(equal, CATCH_UP_SECONDS, f"{', '.join(node.name for node in names)} with everything that {old.name} has")
 
 
+def _promote_by_primary(fleet: Fleet, switch: Switch, report: Report) -> NodeEntry | None:
+    """Let the primary's supervisor lead a planned switchover. Returns None if it does not, and then nothing has changed."""
+    old = switch.old
+    if old is None or switch.takeover:
+        return None
+    if not request_switchover(fleet.access, fleet.links[old.name], switch.to):
+        report(f"{old.name} does not lead the switchover, so a sentinel is asked; writes pause for up to 2 s")
+        return None
+
+    def followed() -> NodeEntry | None:  # sentinels that ignore the supervisor may promote another replica
+        role = _role(fleet, old)
+        return fleet.access.inventory.at(role.primary_address or "") if role else None
+
+    _await(lambda: followed() is not None, CONFIRM_SECONDS, f"{old.name} to hand over; its log has the reason")
+    return _confirm(fleet, switch, followed() or switch.to)
+
+
 def _promote_by_sentinel(fleet: Fleet, inventory: Inventory, switch: Switch) -> NodeEntry:
     """Pause writes, let replicas catch up, ask one sentinel, confirm. A named successor gets the best priority meanwhile."""
     settings = inventory.sentinel
@@ -348,7 +365,6 @@ def _promote_by_sentinel(fleet: Fleet, inventory: Inventory, switch: Switch) -> 
             _await(lambda: _any_knows_priority(fleet, inventory, switch.to), 12, "the sentinels' knowledge of the successor")
         asked = _sentinels_to_ask(fleet, inventory, switch)
         if old is not None and planned:
-            _await_good_moment(fleet, asked[:1], settings.service)
             _pause_writes(fleet, old, int(CONFIRM_SECONDS * 1000))
             _await_in_sync(fleet, old, others)
         if old is None:
@@ -420,46 +436,6 @@ def _answers(fleet: Fleet, node: NodeEntry) -> bool:
         return fleet.links[node.name].ask("PING") == "PONG"
     except ToolkitError:
         return False
-
-
-def _await_good_moment(fleet: Fleet, asked: Iterable[NodeEntry], service: str) -> None:
-    """Wait, while writes continue, for the moment at which a sentinel will notice the promotion soonest.
-
-    A sentinel learns of it by INFO, which it sends to each replica once a second during a failover, counted from the last one. It
-    promotes up to 0.35 s after it was asked. So its INFO period is set to 1 s until it restarts (SENTINEL DEBUG), and it is asked
-    when the last INFO is about 0.6 s old. When it asks the replicas at different times, the period is held at 10 s until all are
-    due. Without such a moment the switchover only takes longer.
-    """
-    for sentinel in asked:
-        link = fleet.links[sentinel.name]
-        deadline, period = Deadline("a good moment for the sentinel", GOOD_MOMENT_SECONDS, POLL_SECONDS), 0
-        try:
-            while deadline.pause():
-                wanted, now = info_moment(_info_ages(link.ask("SENTINEL", "REPLICAS", service)))
-                if wanted != period:
-                    link.ask("SENTINEL", "DEBUG", "info-period", wanted)
-                    period = wanted
-                if now:
-                    return
-            link.ask("SENTINEL", "DEBUG", "info-period", INFO_MS)
-        except ToolkitError:
-            return
-
-
-def _info_ages(replies: Reply) -> list[int]:
-    """Milliseconds since a sentinel's last INFO from each replica that answers it, and that it would promote."""
-    entries = [sentinel_entry(reply) for reply in items(replies)]
-    ages = [int(entry.fields.get("info-refresh", "0")) for entry in entries if entry.fields.get("slave-priority") != BARRED]
-    return [age for age in ages if age <= DEAD_AGE_MS]
-
-
-def info_moment(ages: Sequence[int]) -> tuple[int, bool]:
-    """Return the INFO period to set on the sentinel, in milliseconds, and whether to request the failover now."""
-    if not ages:
-        return INFO_MS, False
-    if max(ages) - min(ages) > TOGETHER_MS:
-        return (INFO_MS if min(ages) >= INFO_MS else ORDINARY_INFO_MS), False
-    return INFO_MS, max(ages) in GOOD_AGE_MS
 
 
 def _any_knows_priority(fleet: Fleet, inventory: Inventory, node: NodeEntry) -> bool:

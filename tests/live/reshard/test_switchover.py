@@ -1,4 +1,4 @@
-"""Switchovers that the servers' own timing would delay."""
+"""Switchovers that the servers' own timing would delay, and who leads them under Sentinel."""
 
 import pytest
 
@@ -7,7 +7,10 @@ from tests.smoke.checks import HANG_SECONDS
 from topologies.operations.reshard.move_slots import carry_out
 from topologies.operations.reshard.proposal import propose
 from topologies.operations.switchover import switchover
+from topologies.servers.application_client import primary_name
 from topologies.servers.node_connections import Fleet
+from topologies.servers.switchover_request import request_switchover
+from topologies.util.waiting import wait_until
 
 
 @pytest.mark.release
@@ -35,3 +38,43 @@ def test_all_sentinels_name_the_successor_although_their_hello_messages_are_late
         for link in fleet.links.values():
             assert link.ask("SENTINEL", "GET-MASTER-ADDR-BY-NAME", inventory.sentinel.service)[0] == new.address
             assert len(link.ask("SENTINEL", "SENTINELS", inventory.sentinel.service)) == 2
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("fields", [{}, {"engine": {"name": "valkey"}, "tls": "preferred"}], ids=["redis", "valkey with tls"])
+def test_the_primary_leads_each_switchover_to_the_named_replica(start, fields):
+    stack = start({"topology": "sentinel", **fields})
+    access, lines = stack.access(), []
+    with Load(access, "switching", writers=2, pause=0.01) as load:
+        load.wait_for(20, HANG_SECONDS)
+        for name in ("node-3", "node-2", "node-3", "node-1"):
+            done = switchover(access, to=name, report=lines.append)
+            assert (done.new, primary_name(access)) == (name, name)
+            stack.wait_healthy(access, HANG_SECONDS)
+    assert [line for line in lines if "a sentinel is asked" in line] == []
+    assert lost(access, load.ledger) == []
+
+
+@pytest.mark.release
+def test_a_switchover_ends_without_the_command_that_asked_for_it(start):
+    stack = start({"topology": "sentinel"})
+    access = stack.access()
+    with Load(access, "switching", writers=2, pause=0.01) as load:
+        load.wait_for(20, HANG_SECONDS)
+        with Fleet(access) as fleet:
+            assert request_switchover(access, fleet.links["node-1"], access.inventory.node("node-2"))
+        wait_until("node-2 as primary", lambda: "" if primary_name(access) == "node-2" else "not yet", HANG_SECONDS)
+        stack.wait_healthy(access, HANG_SECONDS)
+    assert lost(access, load.ledger) == []
+
+
+@pytest.mark.release
+def test_a_single_sentinel_is_asked_for_the_switchover(start):
+    stack = start({"topology": "sentinel", "sentinel": {"count": 1, "quorum": 1}})
+    access, lines = stack.access(), []
+    with Load(access, "switching", writers=2, pause=0.01) as load:
+        load.wait_for(20, HANG_SECONDS)
+        assert switchover(access, to="node-3", report=lines.append).new == "node-3"
+        stack.wait_healthy(access, HANG_SECONDS)
+    assert "a sentinel is asked" in lines[-1]
+    assert lost(access, load.ledger) == []

@@ -169,6 +169,23 @@ def test_running_nodes_get_the_failover_on_crash(topology, release, tmp_path, py
             crashes.check()
 
 
+@pytest.mark.parametrize("version", cases(["0.8"], in_suite=["0.8"]))
+def test_a_switchover_works_before_the_first_up_and_is_led_by_the_same_node_after_it(release, tmp_path, pytestconfig):
+    fallback = "a sentinel is asked"
+    with throw_away_stack("release-switch", release / "configs" / "sentinel.yaml", tmp_path, pytestconfig) as stack:
+        up_with(release, stack)
+        access = stack.access()
+        with Load(access, "switching", writers=2, pause=0.01) as load:
+            load.wait_for(20)
+            stack.script("switchover", "--to", "node-3").ok().says(fallback)
+            stack.up().ok()
+            container = stack.container("node-3")
+            container.exec_run(container.attrs["Config"]["Healthcheck"]["Test"][1:])  # Docker would within a minute
+            assert fallback not in stack.script("switchover", "--to", "node-1").ok().told()
+            stack.wait_healthy(access, 60)
+        assert lost(access, load.ledger) == []
+
+
 def command_of(release: Path, shell: Program, *options: str) -> Callable[..., str]:
     """`redis-topologies` of a checkout."""
     return lambda *words: shell.run(f"{release}/.venv/bin/python", "-P", "-m", "topologies.commands", *words, *options)

@@ -58,9 +58,12 @@ class Run:
 
     def tick(self) -> None:
         """Let the watcher and the sampler take one turn."""
+        self.begin_tick()
+        self.run_until(self.is_idle)
+
+    def begin_tick(self) -> None:
         for step in [step for step in self.container.steps.values() if step.task == PACED_BY_TEST]:
             self.container.reply(step)
-        self.run_until(self.is_idle)
 
     def begin(self) -> None:
         self._has_begun = True
@@ -68,6 +71,12 @@ class Run:
 
     def crash(self) -> None:
         os.kill(self._server_pid, signal.SIGKILL)
+
+    def kill_beside_server(self, *names: str) -> None:
+        pids = {step.pid for step in self.container.steps.values() if step.task in names}
+        for pid in pids | {int((self.container.root / "tmp/node" / name).read_text()) for name in names}:
+            os.kill(pid, signal.SIGKILL)
+        self.container.run_until_blocked()
 
     def is_idle(self) -> bool:
         return all(step.task == PACED_BY_TEST and step.kind == "sleep" for step in self.container.steps.values())
@@ -130,7 +139,7 @@ class Run:
 
     def _perform(self, step: Step) -> str:
         stack, (address, *words) = self.stack, step.words
-        server = stack.servers.get(address)
+        server = stack.own if address == NOBODY else stack.servers.get(address)
         self._has_asked_others |= step.kind == "request" and address != NOBODY
         match step.kind:
             case "serve":

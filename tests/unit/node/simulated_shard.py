@@ -32,7 +32,7 @@ call() { # one at a time
 }
 ask() { to=$2; shift 3; [ "$to" != 127.0.0.1 ] || to=$ADDRESS; call "$to" "$@"; }
 change() { $3 "$1" && to=$1 && shift 3 && for command; do call "$to" $command >/dev/null; done; }
-voter_view() { [ -z "$(call "$2" PING)" ] || echo "alone $2"; } # so the sentinels choose, as for `switchover`
+voter_view() { [ -z "$(call "$2" PING)" ] || echo "alone $2"; } # so a sentinel is asked
 sleep() { call clock "$1" >/dev/null; }
 now_ms() { call clock 0; }
 say() { :; }
@@ -117,7 +117,7 @@ class Shard:
         return answer
 
     def _as_sentinels_see(self, name):
-        return ["info-refresh", "580", "ip", self._address(name), "slave-priority", "1" if name == self.preferred else "100"]
+        return ["ip", self._address(name), "slave-priority", "1" if name == self.preferred else "100"]
 
     def _promote(self, name):
         self.lost_writes |= self._offset(name) < OFFSET
@@ -195,9 +195,10 @@ def hand_over_in_python(shard, monkeypatch):
     states = {name: NodeState(name, info=server(role(shard.ask(name, "ROLE")))) for name in (PRIMARY, *shard._up())}
     states |= {name: sentinel(inventory, name) for name, answer in shard.answers.items() if answer != DOWN}
     shard.is_awaited = True
-    monkeypatch.setattr(switchover, "Fleet", lambda _: nullcontext(SimpleNamespace(links=links)))
+    monkeypatch.setattr(switchover, "Fleet", lambda _: nullcontext(SimpleNamespace(links=links, access=None)))
     monkeypatch.setattr(switchover, "observe_fleet", lambda *_: observed(inventory, states))
-    monkeypatch.setattr(switchover, "pass_on_primary", lambda *_: None)  # these sentinels do not talk to each other
+    monkeypatch.setattr(switchover, "request_switchover", lambda *_: False)  # as for a node of release 0.8
+    monkeypatch.setattr(switchover, "_await_sentinels", lambda *_: None)  # these sentinels name no primary
     monkeypatch.setattr(waiting, "time", shard.clock)
     monkeypatch.setattr(switchover, "time", shard.clock, raising=False)
     with suppress(CheckFailed, Undetermined):

@@ -45,6 +45,8 @@ class Server:
     saved_follows: str | None = None
     clients: dict[int, str] = field(default_factory=dict)
     wrong_since: int | None = None
+    request: str | None = None
+    """The line of CLIENT LIST for a connection that asks for a switchover."""
 
     @property
     def answers(self) -> bool:
@@ -273,6 +275,7 @@ class SimulatedStack:
         own.writes = list(map(int, log.read_text().split())) if log.exists() else []
         own.is_up, own.has_synced, own.has_clients, own.has_stalled, own.paused_until = True, False, True, False, 0
         own.history = f"{next(self._ids):040}"
+        own.request = None
         self.write_log()
 
     # Replies, as redis-cli prints them
@@ -290,7 +293,7 @@ class SimulatedStack:
             return ""
         return "".join(f"{line}\n" for line in (reply if isinstance(reply, list) else [reply]))
 
-    def _ask_server(self, server: Server, words: list[str]):  # noqa: PLR0911 - one for each command
+    def _ask_server(self, server: Server, words: list[str]):  # noqa: PLR0911, PLR0912 - one for each command
         match words:
             case ["ROLE"]:
                 return (
@@ -307,7 +310,12 @@ class SimulatedStack:
             case ["CONFIG", "REWRITE"]:
                 self._save(server)
             case ["CLIENT", "LIST", *_]:
-                return [f"id=1 name={name} age=0" for name in ("", *server.clients.values())]
+                return [server.request or "", *(f"id=1 name={name} age=0" for name in server.clients.values())]
+            case ["CLIENT", "KILL", "ID", _]:
+                request, server.request = server.request, None
+                return int(request is not None)
+            case ["CLIENT", "UNPAUSE"]:
+                server.paused_until = 0
             case ["CLIENT", "PAUSE", milliseconds, _]:
                 server.paused_until = max(server.paused_until, self.now + int(milliseconds))
                 self._replicate()

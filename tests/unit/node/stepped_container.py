@@ -20,9 +20,10 @@ from topologies.docker.containers.container_description import TEMPORARY
 HANG_SECONDS = 120
 STEP = r"""
 step() {
-    local own_pid
+    local own_pid actor="${task:-supervisor}"
+    [ "${job:-}" != serve_switchover ] || actor=$job # the watcher's other jobs are paced with it
     read -r own_pid _ < /proc/self/stat
-    printf '%s\n' "${task:-supervisor}" "$@" > "$ROOT/steps/$own_pid"
+    printf '%s\n' "$actor" "$@" > "$ROOT/steps/$own_pid"
     command kill -STOP "$own_pid"
     . "$ROOT/steps/$own_pid"
 }

@@ -35,6 +35,26 @@ def handover(run: Run) -> None:
     run.run_until(run.has_ended)
 
 
+def ask_for_switchover(run: Run, user: str = "admin") -> None:
+    run.start_as_primary()
+    run.begin()
+    successor = min(server.address for server in run.stack.others)
+    run.stack.own.request = f"id=7 addr=10.0.0.1:5 name=switchover:{successor} age=0 user={user} redir=-1"
+    run.begin_tick()
+
+
+def switchover(run: Run) -> None:
+    ask_for_switchover(run)
+    run.run_until(run.is_settled)
+
+
+def stop_during_switchover(run: Run) -> None:
+    ask_for_switchover(run)
+    run.run_until(lambda: run.stack.own.paused_until > run.stack.now)
+    run.container.stop()
+    run.run_until(run.has_ended)
+
+
 def unheard(scenario: Callable[[Run], None]) -> Callable[[Run], None]:
     def with_deaf_sentinels(run: Run) -> None:
         for sentinel in run.stack.sentinels.values():
@@ -107,6 +127,9 @@ SCENARIOS = {
     "handover": Scenario(handover, ALL, "(?s)handed over.*status 0"),
     "handover unheard": Scenario(unheard(handover), "sentinel", "handed over", undisturbed_outage_ms=ANNOUNCEMENT_MS + 1000),
     "handover to a full disk": Scenario(handover_to_full_disk, "replication", "could not save its role"),
+    "switchover": Scenario(switchover, "sentinel", "handed over to .*106 on request", undisturbed_outage_ms=1000),
+    "switchover unheard": Scenario(unheard(switchover), "sentinel", "on request", undisturbed_outage_ms=ANNOUNCEMENT_MS + 1000),
+    "switchover with lag": Scenario(lagging(switchover), "sentinel", "has failed, because .* did not catch up"),
     "start": Scenario(start_after(1000), ALL, "still primary"),
     "start in a failover": Scenario(start_after(DOWN_AFTER_MS + 200), "sentinel", ""),
     "start replaced": Scenario(start_after(2 * DOWN_AFTER_MS), ALL, ""),
@@ -156,6 +179,8 @@ def test_without_an_interruption(tmp_path, name, topology):
         ("crash", "sentinel", KILL, "^after commit.*NO ONE"),
         ("crash", "cluster", FREEZE, "^before connect"),
         ("handover", "sentinel", FREEZE, "commit.*NO ONE"),
+        ("switchover", "sentinel", FREEZE, "^(before|after) commit"),
+        ("switchover", "sentinel", KILL, "^after commit"),
         ("handover", "replication", FREEZE, "^before connect"),
         ("handover", "replication", KILL, "^after commit"),
         ("handover", "replication", OTHERS_STOP, "commit.*NO ONE"),
@@ -175,6 +200,41 @@ def test_interrupted_where_another_node_changes(tmp_path, name, topology, fault,
 def test_interrupted_everywhere(tmp_path, name, topology, fault):
     for point in points_of(tmp_path, name, topology, fault=fault):
         play(tmp_path, name, topology, fault=fault, point=point)
+
+
+def test_a_stop_lets_a_switchover_finish_and_holds_no_second_election(tmp_path):
+    with running(tmp_path, "sentinel") as run:
+        stop_during_switchover(run)
+        assert run.stack.own.follows == run.stack.primary.address
+        assert run.container.log.count("was promoted in epoch") == 1
+        run.check()
+
+
+@pytest.mark.parametrize("pattern", ["CLIENT PAUSE", "is-master-down-by-addr .* 1 id-", "commit .*REPLICAOF .*UNPAUSE"])
+def test_writes_return_after_the_job_of_a_switchover_has_died(tmp_path, pattern):
+    with running(tmp_path, "sentinel") as run:
+        ask_for_switchover(run)
+        run.run_until(lambda: any(re.search(pattern, str(step)) for step in run.container.steps.values()))
+        run.kill_beside_server("serve_switchover")
+        run.tick()
+        run.check()
+        assert run.stack.own.paused_until <= run.stack.now
+
+
+def test_an_application_cannot_ask_for_a_switchover(tmp_path):
+    with running(tmp_path, "sentinel") as run:
+        ask_for_switchover(run, user="app")
+        run.run_until(run.is_settled)
+        assert (run.stack.primary, run.stack.own.paused_until) == (run.stack.own, 0)
+
+
+def test_a_request_that_the_command_withdraws_first_pauses_nothing(tmp_path):
+    with running(tmp_path, "sentinel") as run:
+        ask_for_switchover(run)
+        run.run_until(lambda: any("CLIENT KILL ID" in str(step) for step in run.container.steps.values()))
+        run.stack.own.request = None
+        run.run_until(run.is_settled)
+        assert (run.stack.primary, run.stack.own.paused_until) == (run.stack.own, 0)
 
 
 class Guard(NamedTuple):
@@ -215,6 +275,8 @@ GUARDS = {
         Guard('[ "$offset" -ge "$last_offset" ] || flaw=offset:$offset', "offset=0", "crash with lag", "sentinel", "lost"),
     "writes stay paused":
         Guard("", "PAUSE_MS=6000", "handover", "replication", "lost", FREEZE, "after commit.*NO ONE"),
+    "a switchover ends its pause":
+        Guard("", "resume_writes() { rm $SWITCHING; }", "switchover with lag", "sentinel", "no single primary"),
     "sentinels are asked only while they name this node":
         Guard("in busy*) return 1 ;; '')", "in '')", "handover unheard", "sentinel", "deposed",
               FREEZE, r"after batch \S+\.5 .* 0 nobody .*#2"),

@@ -1,7 +1,5 @@
 """Whatever dies beside the server is started again, and no server starts on half a configuration. The real scripts run."""
 
-import os
-import signal
 import subprocess
 
 import pytest
@@ -19,13 +17,6 @@ def run(tmp_path):
         yield run
 
 
-def kill_beside_server(run, *names: str) -> None:
-    pids = {step.pid for step in run.container.steps.values() if step.task in names}
-    for pid in pids | {int((run.container.root / "tmp/node" / name).read_text()) for name in names}:
-        os.kill(pid, signal.SIGKILL)
-    run.container.run_until_blocked()
-
-
 def health_status(run) -> int:
     with run.container.check_health() as check:
         run.run_until(lambda: check.poll() is not None)
@@ -33,7 +24,7 @@ def health_status(run) -> int:
 
 
 def test_a_task_that_dies_leaves_the_guard_closed_and_runs_again(run):
-    kill_beside_server(run, "complete_start")
+    run.kill_beside_server("complete_start")
     assert not run.stack.takes_writes(run.stack.own)
     run.tick()
     assert run.stack.takes_writes(run.stack.own)
@@ -43,7 +34,7 @@ def test_a_task_that_dies_leaves_the_guard_closed_and_runs_again(run):
 
 
 def test_the_health_check_reports_a_dead_watcher_and_starts_another(run):
-    kill_beside_server(run, "complete_start", "watcher")
+    run.kill_beside_server("complete_start", "watcher")
     assert [health_status(run), health_status(run)] == [1, 0]
     run.run_until(run.is_idle)
     assert "the watcher has died" in run.container.log

@@ -10,7 +10,7 @@ from topologies.commands import switchover as script
 from topologies.commands._command import exit_code
 from topologies.errors import CheckFailed, ExitCode, InvalidInput, UsageError
 from topologies.health.observing.observation import NodeState, Observation
-from topologies.operations.switchover import Switch, Switched, _fail_over_without_primary, decide, describe, info_moment
+from topologies.operations.switchover import Switch, Switched, _fail_over_without_primary, decide, describe
 from topologies.servers.replies import Replication
 from topologies.servers.server_connection import Refused
 from topologies.stack.inventory import Access, Credentials
@@ -137,21 +137,6 @@ def test_in_a_cluster_a_shard_has_the_nodes_that_serve_it_now() -> None:
     assert decide(inventory, look, None, "node-1-2", False).shard == 1
     with pytest.raises(CheckFailed, match="shard 2 has no replica"):
         decide(inventory, look, 2, None, False)
-
-
-def test_a_sentinel_is_asked_when_its_next_info_is_about_to_follow_the_promotion() -> None:
-    assert info_moment([600, 590]) == (1_000, True)
-    assert info_moment([300, 290]) == (1_000, False)  # INFO would come long after the promotion
-    assert info_moment([900, 890]) == (1_000, False)  # INFO would come before the promotion, the next one a second later
-
-
-def test_replicas_asked_at_different_moments_are_held_until_all_are_due_and_then_asked_together() -> None:
-    assert info_moment([600, 100]) == (10_000, False)
-    assert info_moment([1_700, 1_200]) == (1_000, False)
-
-
-def test_a_sentinel_without_a_living_replica_is_not_asked_early() -> None:
-    assert info_moment([]) == (1_000, False)
 
 
 def test_a_takeover_outwaits_the_own_attempt_of_a_sentinel_and_lets_it_accept_a_long_outage() -> None:
