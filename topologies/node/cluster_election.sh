@@ -1,6 +1,6 @@
 # The election after a crash in a cluster (crash.sh). CLUSTER FAILOVER FORCE needs the votes of most primaries.
 # A replica that loses does not ask again for four node timeouts, so it is asked only when it can win.
-# Begin to read at `elect_in_cluster`. crash.sh lists the variables of an election, and this one adds `has_waited`.
+# Begin to read at `elect_in_cluster`, which alone reads the variables of crash.sh. A check that fails sets `obstacle`.
 # shellcheck disable=SC2034 # crash.sh reads `obstacle`
 ELECTION_SECONDS=3 # the request expires after 5 s, and a server that starts refuses writes for 2 s
 TURN_SECONDS=0.2   # a replica asks for votes within 0.1 s
@@ -55,9 +55,9 @@ primary_votes() (
     wait
 )
 
-# has_recent_election NODE_TIMEOUT_MS: see topologies/servers/elections.py.
+# has_recent_election SUCCESSOR NODE_TIMEOUT_MS SINCE_LAST_CRASH PRIMARY_SECONDS: see topologies/servers/elections.py.
 has_recent_election() {
-    local node_timeout_ms="$1"
+    local successor="$1" node_timeout_ms="$2" since_last_crash="$3" primary_seconds="$4"
     if [ $((since_last_crash * 1000)) -le $((2 * node_timeout_ms)) ]; then # The last crash may have caused one.
         return 0
     fi
@@ -71,9 +71,9 @@ has_recent_election() {
     esac
 }
 
-# has_majority OWN_ID: sets `voters`.
+# has_majority OWN_ID SUCCESSOR: sets `voters`.
 has_majority() {
-    local own_id="$1" word lead=0
+    local own_id="$1" successor="$2" word lead=0
     voters=$(ask admin "$successor" "$PORT" CLUSTER NODES | primary_votes "$own_id" "$successor")
     case $voters in
         *myself*) ;;
@@ -92,9 +92,10 @@ has_majority() {
     [ "$lead" -gt 0 ]
 }
 
+# can_win_election SUCCESSOR CRASHED_MS SINCE_LAST_CRASH PRIMARY_SECONDS: sets `voters`, and `has_waited` if it had to ask again.
 # Nodes ping each other at least every half node timeout, so a voter that is unaware of the successor soon learns of it.
 can_win_election() {
-    local own_line node_timeout_ms
+    local successor="$1" crashed_ms="$2" since_last_crash="$3" primary_seconds="$4" own_line node_timeout_ms
     own_line=$(own_cluster_line)
     node_timeout_ms=$(declared_value cluster-node-timeout)
     [ "$node_timeout_ms" -ge 1000 ] || node_timeout_ms=1000
@@ -104,11 +105,11 @@ can_win_election() {
             return 1
             ;;
     esac
-    if has_recent_election "$node_timeout_ms"; then
+    if has_recent_election "$successor" "$node_timeout_ms" "$since_last_crash" "$primary_seconds"; then
         obstacle="the shard's last election is too recent"
         return 1
     fi
-    until has_majority "${own_line%% *}"; do
+    until has_majority "${own_line%% *}" "$successor"; do
         case $voters in
             *unaware*) has_waited=yes ;;
             *) return 1 ;;
@@ -118,9 +119,10 @@ can_win_election() {
     done
 }
 
-# Shards that ask in the same epoch split the votes. So primaries that crash together take turns, in the order of their ids.
+# await_turn VOTERS: sets `has_waited` if another primary is silent. Shards that ask in the same epoch split the votes, so primaries
+# that crash together take turns, in the order of their ids.
 await_turn() {
-    local word
+    local voters="$1" word
     case $voters in
         *silent*) has_waited=yes ;;
         *) return 0 ;;
@@ -132,7 +134,7 @@ await_turn() {
 }
 
 is_still_best() {
-    local chosen="$successor"
+    local chosen="$1"
     briefly find_successor || return 1
     obstacle="its replicas changed meanwhile"
     [ "$successor" = "$chosen" ]
@@ -141,10 +143,10 @@ is_still_best() {
 # FORCE deposes whichever primary the replica follows, so that must still be this node.
 elect_in_cluster() {
     local voters has_waited=''
-    briefly can_win_election || return
-    await_turn
+    briefly can_win_election "$successor" "$crashed_ms" "$since_last_crash" "$primary_seconds" || return
+    await_turn "$voters"
     if [ -n "$has_waited" ]; then
-        is_still_best || return 1
+        is_still_best "$successor" || return 1
     fi
     obstacle="$successor was not elected"
     change "$successor" "$PORT" "is_synced $last_history $last_offset" 'CLUSTER FAILOVER FORCE' || return

@@ -72,12 +72,12 @@ find_successor() {
     successor=${replicas%% *}
 }
 
-# briefly CHECK: a silent node must not hold up the failover, so slow answers are awaited only if the check fails without them.
+# briefly CHECK…: a silent node must not hold up the failover, so slow answers are awaited only if the check fails without them.
 briefly() {
-    local attempt="$1" reply_seconds
+    local reply_seconds
     # shellcheck disable=SC2034 # `send` reads it
     for reply_seconds in 0.3 1; do
-        if "$attempt"; then
+        if "$@"; then
             return 0
         fi
     done

@@ -163,7 +163,8 @@ def members(own_flags="master") -> str:
 )
 def test_a_replica_of_a_cluster_is_asked_only_when_it_can_win(shell, setting, changes, outcome):
     replies = {"a_CLUSTER_NODES": members(), **{f"{voter}_batch": "r a:1 slave m\nPONG" for voter in "bcd"}} | changes
-    assert outcome in shell(f'{setting}\ncan_win_election && echo can win || echo "$obstacle"', "cluster", **replies)
+    check = "can_win_election $successor ${crashed_ms:-0} $since_last_crash $primary_seconds"
+    assert outcome in shell(f'{setting}\n{check} && echo can win || echo "$obstacle"', "cluster", **replies)
 
 
 def test_a_replica_counts_before_gossip_has_spread_its_role(shell):
