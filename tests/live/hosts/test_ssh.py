@@ -24,7 +24,7 @@ from concurrent.futures import ThreadPoolExecutor
 from topologies.errors import Unreachable
 from topologies.docker.engine.docker_cli import docker_command
 from topologies.docker.engine.docker_client import docker_client
-from topologies.util.ssh.shared_relays import with_shared_relays
+from topologies.util.ssh.shared_multiplexers import with_shared_multiplexers
 from topologies.verify.container_shell import ContainerShell
 
 ENGINE = "{ENGINE}"
@@ -40,7 +40,7 @@ def docker(*words, **options):
     return subprocess.run([*docker_command(ENGINE), *words], capture_output=True, check=True, **options).stdout
 
 def child(*command):
-    done = subprocess.run(command, env=with_shared_relays(os.environ), capture_output=True, text=True)
+    done = subprocess.run(command, env=with_shared_multiplexers(os.environ), capture_output=True, text=True)
     return (done.stdout + done.stderr).strip()
 
 for line in sys.stdin:
@@ -195,7 +195,11 @@ def test_the_users_master_is_used_and_stays(servers, user):
     assert servers.new_logins()["a"] == 1
     with command_of(user) as command:
         assert command("set(in_parallel(30, lambda _: shell('echo hi')))") == {"hi\n"}
-    wait_until("the relay's end", lambda: "".join(one for one in servers.processes().values() if "relay" in one), HANG_SECONDS)
+    wait_until(
+        "the multiplexer's end",
+        lambda: "".join(one for one in servers.processes().values() if "multiplexer" in one),
+        HANG_SECONDS,
+    )
     user.run("ssh", "-O", "exit", MACHINE)
     assert servers.new_logins()["a"] == 0
 
@@ -236,15 +240,17 @@ def test_a_child_can_still_use_ssh_for_other_things(command):
     assert command(f"child('ssh', '--', '{MACHINE}', 'whoami')") == "deploy"
 
 
-@pytest.mark.parametrize("victims", ["command", "relay", "both"])
+@pytest.mark.parametrize("victims", ["command", "multiplexer", "both"])
 def test_nothing_is_left_after_kill_9_in_the_middle_of_a_stream(servers, command, victims):
     seconds = 1000 + len(victims)
     command.begin(f"shell('sleep {seconds}')")
     wait_for_process(servers, f"sleep {seconds}")
-    (relay,) = (pid for pid, line in servers.processes().items() if "topologies.util.ssh.relay" in line)
-    for pid in {"command": [command.process.pid], "relay": [relay], "both": [command.process.pid, relay]}[victims]:
+    (multiplexer,) = (pid for pid, line in servers.processes().items() if "topologies.util.ssh.multiplexer" in line)
+    for pid in {"command": [command.process.pid], "multiplexer": [multiplexer], "both": [command.process.pid, multiplexer]}[
+        victims
+    ]:
         os.kill(pid, signal.SIGKILL)
-    if victims == "relay":
+    if victims == "multiplexer":
         command.result()
         assert command(PING) is True
 

@@ -5,7 +5,7 @@ import shutil
 import sys
 from collections.abc import Iterable
 
-from topologies.docker.engine.docker_client import SSH, address_of, endpoint_of, is_local, relayed
+from topologies.docker.engine.docker_client import SSH, address_of, endpoint_of, is_local, multiplexed
 from topologies.docker.engine.docker_context import DEFAULT_CONTEXT, context_endpoint, is_same_address
 from topologies.docker.engine.http_proxy import bypass_proxy_for_engine
 from topologies.errors import InvalidInput
@@ -22,7 +22,7 @@ def docker_command(host: str = LOCAL_HOST) -> list[str]:
     registry for locally built images.
     """
     endpoint = endpoint_of(host)
-    address = relayed(endpoint.address)
+    address = multiplexed(endpoint.address)
     bypass_proxy_for_engine(address)
     kept = KEPT if is_local(address) else (*KEPT, *KEPT_FOR_TCP)
     unset = [word for name in sorted(os.environ) if name.startswith("DOCKER_") and name not in kept for word in ("-u", name)]
@@ -37,7 +37,7 @@ def has_docker_command() -> bool:
 def api_process_command(host: str = LOCAL_HOST) -> list[str]:
     """Return the argv prefix of `api_process.py`. It needs no `docker` command, but takes several times as long to start."""
     address = address_of(host)
-    engine = relayed(address) if address.startswith(SSH) else host
+    engine = multiplexed(address) if address.startswith(SSH) else host
     return [sys.executable, "-P", "-m", "topologies.docker.engine.api_process", engine]
 
 

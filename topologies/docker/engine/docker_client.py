@@ -29,7 +29,7 @@ from topologies.spec.host_names import LOCAL_HOST
 from topologies.util.real_time import monotonic
 from topologies.util.ssh.destination import parse_address
 from topologies.util.ssh.http_messages import FAILURE_HEADER
-from topologies.util.ssh.shared_relays import relay_socket
+from topologies.util.ssh.shared_multiplexers import multiplexer_socket
 from topologies.util.tls import client_context
 
 if TYPE_CHECKING:  # the models are slow to import, and every first `pulumi up` loads this module
@@ -53,14 +53,14 @@ def address_of(host: str = LOCAL_HOST) -> str:
     return endpoint_of(host).address
 
 
-def relayed(address: str) -> str:
-    """The address that a client connects to: for ssh://, the socket of this command's relay. Raises Unreachable."""
+def multiplexed(address: str) -> str:
+    """The address that a client connects to: for ssh://, the socket of this command's multiplexer. Raises Unreachable."""
     if not address.startswith(SSH):
         return address
     if shutil.which("ssh") is None:
         raise Unreachable(f"ssh is not on PATH, and the Docker engine at {address} needs it")
     try:
-        return f"unix://{relay_socket(parse_address(address))}"
+        return f"unix://{multiplexer_socket(parse_address(address))}"
     except ValueError as error:
         raise Unreachable(f"{address} is not a valid address: {error}; write ssh://user@machine") from None
     except OSError as error:
@@ -89,7 +89,7 @@ def is_without_engine() -> bool:
 
 
 class _SshFailure(requests.ConnectionError):
-    """The relay has answered in place of the engine."""
+    """The multiplexer has answered in place of the engine."""
 
 
 class _TlsPool(HTTPSConnectionPool):
@@ -130,7 +130,7 @@ class _Connection(docker.APIClient):
         previous, self._last_request = self._last_request, monotonic()
         if self.address.startswith("tcp://") and self._last_request - previous > IDLE_SECONDS:
             self.get_adapter(str(request.url)).close()
-        relayed(self.address)  # starts the relay again if it has ended
+        multiplexed(self.address)  # starts the multiplexer again if it has ended
         try:
             response = super().send(request, **options)
             if FAILURE_HEADER in response.headers:
@@ -232,7 +232,7 @@ def connect(endpoint: DockerEndpoint, timeout_seconds: int, is_chosen: bool = Fa
     bypass_proxy_for_engine(address)
     environment = {**os.environ, **endpoint.variables}
     if address.startswith(SSH):
-        environment = {"DOCKER_HOST": relayed(address)}
+        environment = {"DOCKER_HOST": multiplexed(address)}
     try:
         _require_listener(address)
         # The constructor asks the engine for its API version.
@@ -280,7 +280,7 @@ def _refused_certificate(address: str, error: str) -> str:
 
 
 def address_of_client(client: docker.DockerClient) -> str:
-    """The address with which a client was opened. For ssh://, its `base_url` is that of a local relay."""
+    """The address with which a client was opened. For ssh://, its `base_url` is that of a local multiplexer."""
     return cast(_Connection, client.api).address
 
 

@@ -25,7 +25,7 @@ from topologies.stack.pulumi_cli.failures import error_of
 from topologies.stack.pulumi_cli.install import provide_pulumi
 from topologies.stack.pulumi_cli.provider_errors import provider_message
 from topologies.stack.pulumi_cli.terminal import exit_code, run_visibly
-from topologies.util.ssh.shared_relays import with_shared_relays
+from topologies.util.ssh.shared_multiplexers import with_shared_multiplexers
 from topologies.util.user_name import user_name
 
 log = logging.getLogger(__name__)
@@ -80,7 +80,7 @@ class Workspace:
     def _environment(self, variables: Mapping[str, str] | None) -> dict[str, str]:
         inherited = {**FEWER_COLLECTIONS, **os.environ, **self._cli_variables}
         inherited["USER"] = inherited.get("USER") or user_name()  # Pulumi needs it for a user id without a name
-        return with_shared_relays({**inherited, **self.variables, **(variables or {}), EMPTY_VARIABLE: ""})
+        return with_shared_multiplexers({**inherited, **self.variables, **(variables or {}), EMPTY_VARIABLE: ""})
 
     def run(
         self,

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from io import BufferedReader
 
 FAILURE_HEADER = "Ssh-Failure"
-"""Marks a response of the relay itself. Its body is an error as Docker's are, so that every client shows the reason."""
+"""Marks a response of the multiplexer itself. Its body is an error as Docker's are, so that every client shows the reason."""
 PIECE_BYTES = 256 * 1024
 LINE_BYTES = 1024 * 1024
 

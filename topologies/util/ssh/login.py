@@ -19,9 +19,9 @@ from topologies.util.ssh.destination import ANSWER_SECONDS, Destination, read_co
 
 ERROR_LINES = 4
 PERSIST_SECONDS = 5
-"""Our master ends so long after the last connection to its socket, in case the relay is killed while it logs in."""
+"""Our master ends so long after the last connection to its socket, in case the multiplexer is killed while it logs in."""
 LOG_OUT = 'read -r _; ssh -F /dev/null -S "$1" -O exit master; rm -f "$0"'
-"""Ends the master at the end of its input, so also when the relay is killed. A remote command could keep the master forever."""
+"""Ends the master at the end of its input, so also when the multiplexer is killed. A remote command could keep it forever."""
 QUIET = ("-o", "ClearAllForwardings=yes", "-o", "PermitLocalCommand=no")
 """The tunnels and local commands of ~/.ssh/config are meant for the user's shells."""
 

@@ -40,7 +40,7 @@ def test_ssh_gets_the_name_of_the_machine_as_it_is_written(address, machine):
         ("ssh://a/run/d.sock", ["--", "a", "docker '--host=unix:///run/d.sock' system dial-stdio"]),
     ],
 )
-def test_dockers_call_of_ssh_leads_to_the_same_relay_as_its_address(address, arguments):
+def test_dockers_call_of_ssh_leads_to_the_same_multiplexer_as_its_address(address, arguments):
     assert parse_arguments(arguments) == parse_address(address)
 
 

@@ -20,7 +20,7 @@ POLL_SECONDS = 0.1
 LEFT_SECONDS = 0.5
 """A client may leave just before the end of its response. Its session is worth that wait."""
 LINGER_SECONDS = 2.0
-"""How long the relay waits for further requests after its command was killed: Pulumi may be going on."""
+"""How long the multiplexer waits for further requests after its command was killed: Pulumi may be going on."""
 BROKEN = (OSError, EOFError, ValueError)
 
 
@@ -126,7 +126,7 @@ def _failure(reason: str) -> bytes:
     return f"HTTP/1.1 502 Bad Gateway\r\n{headers}\r\n\r\n{text}".encode()
 
 
-class Relay:
+class Multiplexer:
     """Serves the clients of a socket for as long as `owner` runs and the socket's file exists, and then until they are done."""
 
     def __init__(self, listener: socket.socket, pool: SessionPool, owner: int) -> None:
@@ -144,7 +144,7 @@ class Relay:
         finally:
             self._path.unlink(missing_ok=True)
             self._pool.close()
-            with contextlib.suppress(OSError):  # another relay still uses it, and removes it
+            with contextlib.suppress(OSError):  # another multiplexer still uses it, and removes it
                 self._path.parent.rmdir()
 
     def _is_needed(self) -> bool:
@@ -178,4 +178,4 @@ def main() -> None:
     descriptor, owner, *fields = sys.argv[1:]
     listener, destination = socket.socket(fileno=int(descriptor)), Destination(*fields)
     logins = Logins(destination, Path(listener.getsockname()))
-    Relay(listener, SessionPool(logins, destination.command), int(owner)).run()
+    Multiplexer(listener, SessionPool(logins, destination.command), int(owner)).run()

@@ -1,4 +1,4 @@
-"""Finds or starts the relay to an engine. A command and its children have the same folder of sockets, and so the same relays."""
+"""Finds or starts the multiplexer for an engine. A command and its children share them through one folder of sockets."""
 
 import atexit
 import contextlib
@@ -31,12 +31,12 @@ def _own_folder() -> Path:
 
 
 _folder = Path(os.environ.get(FOLDER) or _own_folder())
-"""It is created with the first relay. Its name ends with the process id of its owner."""
+"""It is created with the first multiplexer. Its name ends with the process id of its owner."""
 _owner = _folder.name.rpartition("-")[2]
 
 
-def with_shared_relays(environment: Mapping[str, str]) -> dict[str, str]:
-    """The environment for a child whose own children, such as Pulumi's Docker provider, shall use the relays of this command."""
+def with_shared_multiplexers(environment: Mapping[str, str]) -> dict[str, str]:
+    """The environment for a child whose own children, such as Pulumi's Docker provider, share this command's multiplexers."""
     path = os.pathsep.join((BIN, without_wrapper(environment)["PATH"]))
     return {**environment, "PATH": path, FOLDER: str(_folder), PYTHON: sys.executable}
 
@@ -46,14 +46,14 @@ def without_wrapper(environment: Mapping[str, str]) -> dict[str, str]:
     return {**environment, "PATH": os.pathsep.join(folder for folder in os.get_exec_path(environment) if folder != BIN)}
 
 
-def relay_socket(destination: Destination) -> Path:
-    """The socket that leads to an engine. The relay logs in at the first request. Raises OSError."""
+def multiplexer_socket(destination: Destination) -> Path:
+    """The socket that leads to an engine. The multiplexer logs in at the first request. Raises OSError."""
     path = _folder / f"{zlib.crc32(repr(destination).encode()):08x}"
     lock = _lock()
     try:
         with socket.socket(socket.AF_UNIX) as probe:
             if probe.connect_ex(str(path)):
-                _start_relay(path, destination)
+                _start_multiplexer(path, destination)
     finally:
         os.close(lock)
     return path
@@ -69,15 +69,17 @@ def _lock() -> int:
     return lock
 
 
-def _start_relay(path: Path, destination: Destination) -> None:
+def _start_multiplexer(path: Path, destination: Destination) -> None:
     import subprocess  # noqa: PLC0415 - slow for the wrapper, which seldom needs it
 
     path.unlink(missing_ok=True)
     with socket.socket(socket.AF_UNIX) as listener:
         listener.bind(str(path))
         listener.listen(socket.SOMAXCONN)
-        program = f"import sys; sys.path.append({str(PACKAGE.parents[2])!r}); from topologies.util.ssh.relay import main; main()"
-        _relays.append(
+        program = (
+            f"import sys; sys.path.append({str(PACKAGE.parents[2])!r}); from topologies.util.ssh.multiplexer import main; main()"
+        )
+        _multiplexers.append(
             subprocess.Popen(
                 [sys.executable, "-IS", "-c", program, str(listener.fileno()), _owner, *destination],
                 env=without_wrapper(os.environ),
@@ -90,16 +92,16 @@ def _start_relay(path: Path, destination: Destination) -> None:
         )
 
 
-_relays: list[object] = []
+_multiplexers: list[object] = []
 """Python warns about a process that still runs when its object is collected."""
 
 
 @atexit.register
-def _end_relays() -> None:
-    """A relay ends when its socket is gone."""
+def _end_multiplexers() -> None:
+    """A multiplexer ends when its socket is gone."""
     if _owner == str(os.getpid()):
         with contextlib.suppress(OSError):
             for path in _folder.iterdir():
                 if not path.suffix:
                     path.unlink(missing_ok=True)
-            _folder.rmdir()  # or else the last relay does, when it has logged out
+            _folder.rmdir()  # or else the last multiplexer does, when it has logged out
