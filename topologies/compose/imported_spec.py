@@ -11,7 +11,7 @@ from topologies.spec.app_commands import exposure_notes
 from topologies.spec.engine_versions import OLDEST_VERSIONS, release, tested_versions, version_key
 from topologies.spec.fields.stack import RdbSpec
 from topologies.spec.load import parse_spec
-from topologies.spec.server_parameters import OWNED, SERVER_SIZE, catalogue, parameter_defaults
+from topologies.spec.server_parameters import OWNED, SERVER_SIZE, parameter_defaults, parameter_table
 from topologies.util.byte_sizes import MIB, parse_bytes, write_bytes
 
 WITHOUT_A_LIMIT = 1024 * MIB
@@ -158,7 +158,7 @@ class _Draft:
         engine = self._server.engine
         version = self.fields.get("engine", {}).get("version")
         version = version if version in tested_versions(engine) else tested_versions(engine)[0]
-        known = catalogue(engine, version)
+        known = parameter_table(engine, version)
         defaults = STOCK | parameter_defaults(engine, version)
         values = {(known.aliases.get(name, name) if known else name): " ".join(words) for name, words in self._server.directives}
         for name, value in values.items():

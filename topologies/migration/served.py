@@ -9,7 +9,7 @@ from topologies.spec.app_commands import EXPOSES, typed_name
 from topologies.spec.engine_versions import reads_data_of, release, tested_versions, version_key
 from topologies.spec.fields.stack import Spec
 from topologies.spec.server_commands import command_categories
-from topologies.spec.server_parameters import OWNED, catalogue, parameter_defaults
+from topologies.spec.server_parameters import OWNED, parameter_defaults, parameter_table
 from topologies.spec.user_names import APPLICATION_USER, DEFAULT_USER
 
 NOT_FROM_APPLICATIONS = (
@@ -87,7 +87,7 @@ def changed_parameters(facts: SourceFacts) -> dict[str, str]:
 def lacking_parameters(facts: SourceFacts, spec: Spec) -> dict[str, str]:
     """Those changed parameters that applications can notice, and that have another value in the stack."""
     version = _nearest_recorded(spec.engine.name, spec.engine.versions[0])
-    known = catalogue(spec.engine.name, version)
+    known = parameter_table(spec.engine.name, version)
     of_stack = parameter_defaults(spec.engine.name, version) | data_node_parameters(spec)
     lacking = {}
     for name, value in differing(changed_parameters(facts), of_stack).items():

@@ -85,7 +85,7 @@ class Parameter:
 
 
 @dataclass(frozen=True)
-class Catalogue:
+class ParameterTable:
     """The parameters of one engine version; `aliases` maps old names to current ones."""
 
     engine: str
@@ -100,14 +100,14 @@ class Catalogue:
 
 
 @cache
-def catalogue(engine: str, version: str) -> Catalogue | None:
+def parameter_table(engine: str, version: str) -> ParameterTable | None:
     """The recorded list of an engine and its major.minor version; None when there is none."""
     source = PARAMETER_LISTS / f"{engine}-{version}.json"
     if not source.is_file():
         return None
     content = json.loads(source.read_text())
     known = content["parameters"]
-    return Catalogue(
+    return ParameterTable(
         engine=engine,
         version=version,
         exact_version=content["version"],

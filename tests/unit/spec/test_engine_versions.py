@@ -9,7 +9,7 @@ from topologies.spec.engine_candidates import DEFAULT_ENGINES, as_new_stack, pla
 from topologies.spec.engine_versions import TESTED, reads_data_of, release, version_key, version_notes
 from topologies.spec.load import parse_spec
 from topologies.spec.server_commands import command_categories
-from topologies.spec.server_parameters import catalogue
+from topologies.spec.server_parameters import parameter_table
 
 
 def load(text):
@@ -48,7 +48,7 @@ def test_who_reads_whose_data(reader, writer, expected):
 @pytest.mark.parametrize("server", TESTED, ids=str)
 def test_the_table_agrees_with_what_real_servers_said(server):
     commands = frozenset().union(*command_categories(server.name, server.version).values())
-    assert release(server.name, catalogue(server.name, server.version).exact_version) == server
+    assert release(server.name, parameter_table(server.name, server.version).exact_version) == server
     assert server.can("field_expiry") == ("hexpire" in commands)
     assert server.can("arrays") == ("arset" in commands)
     assert server.can("slot_migration_login") == (server.name == "valkey" and "cluster|syncslots" in commands)

@@ -11,7 +11,7 @@ from topologies.security.acl_rules import DATA_NODES
 from topologies.spec.checks.parameters import parameters as check_parameters
 from topologies.spec.engine_versions import TESTED
 from topologies.spec.fields.stack import Spec
-from topologies.spec.server_parameters import OWNED, catalogue, parameter_text, recorded
+from topologies.spec.server_parameters import OWNED, parameter_table, parameter_text, recorded
 
 ENGINES = [(server.name, server.version) for server in TESTED]
 
@@ -137,7 +137,7 @@ def test_an_image_of_a_known_version_is_checked_like_the_toolkits_own() -> None:
 
 @pytest.mark.parametrize(("name", "version"), ENGINES)
 def test_what_changes_live_and_what_is_fixed_at_boot_is_known(name: str, version: str) -> None:
-    known = catalogue(name, version)
+    known = parameter_table(name, version)
     assert known is not None
     live = {
         parameter: found.live
@@ -151,7 +151,9 @@ def test_what_changes_live_and_what_is_fixed_at_boot_is_known(name: str, version
 
 
 def test_io_threads_can_change_live_only_where_the_server_says_so() -> None:
-    live = {engine: found.live for engine in ENGINES if (known := catalogue(*engine)) and (found := known.find("io-threads"))}
+    live = {
+        engine: found.live for engine in ENGINES if (known := parameter_table(*engine)) and (found := known.find("io-threads"))
+    }
     assert [engine for engine, is_live in live.items() if is_live] == [("valkey", "9.1")]
 
 
@@ -166,7 +168,7 @@ def test_whatever_the_toolkit_writes_is_known_to_the_server_and_not_for_users(na
     plan = make_plan(made, "shop", addressing(7))
     files = stack_files(plan, dict.fromkeys(DATA_NODES, "x"))
     written = {line.split(" ")[0] for line in files["data/declared.conf"].splitlines() if line}
-    known = catalogue(name, version)
+    known = parameter_table(name, version)
     assert known is not None
     assert written
     assert {parameter for parameter in written if known.find(parameter) is None} == set()

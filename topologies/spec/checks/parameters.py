@@ -10,7 +10,15 @@ from topologies.spec.fields.engine import EngineSpec
 from topologies.spec.fields.stack import ParameterValue, Spec
 from topologies.spec.ports_and_subnets import DATA_PORT, ENDPOINT_PORT_OFFSET, FIRST_DATA_OCTET
 from topologies.spec.problems import HIDDEN, NO_VALUE, SpecFinding, refuse, warn
-from topologies.spec.server_parameters import OWNED, SERVER_SIZE, Catalogue, Parameter, catalogue, parameter_text, recorded
+from topologies.spec.server_parameters import (
+    OWNED,
+    SERVER_SIZE,
+    Parameter,
+    ParameterTable,
+    parameter_table,
+    parameter_text,
+    recorded,
+)
 from topologies.util.byte_sizes import parse_bytes
 
 LOWEST_PORT = 1024 + FIRST_DATA_OCTET
@@ -23,19 +31,19 @@ _SECRET = re.compile(r"pass|auth$")
 
 
 def parameters(spec: Spec) -> Iterator[SpecFinding]:
-    """Check the parameters against the recorded catalogues.
+    """Check the parameters against the recorded tables.
 
-    Those that no catalogue covers are tried on a server before any node gets them (`provision/preflight/parameter_trial.py`).
+    Those that no table covers are tried on a server before any node gets them (`provision/preflight/parameter_trial.py`).
     """
     engine = spec.engine
-    catalogues = [catalogue(engine.name, version) for version in engine.versions_to_check]
-    yield from _eviction(spec, catalogues)
+    tables = [parameter_table(engine.name, version) for version in engine.versions_to_check]
+    yield from _eviction(spec, tables)
     for name, value in spec.parameters.items():
-        judges = [None] if _may_be_of_image(engine, name, catalogues) else catalogues
+        judges = [None] if _may_be_of_image(engine, name, tables) else tables
         problems = [next(_problems(spec, name, value, known), None) for known in judges]
         if problems[0] and all(problems):
             yield problems[0]
-    if spec.parameters and not all(catalogues):
+    if spec.parameters and not all(tables):
         versions = listed(f"{name} {version}" for name, version in recorded())
         yield warn(
             "engine.version",
@@ -46,25 +54,25 @@ def parameters(spec: Spec) -> Iterator[SpecFinding]:
         )
 
 
-def _may_be_of_image(engine: EngineSpec, name: str, catalogues: Sequence[Catalogue | None]) -> bool:
-    if any(known and known.find(name) for known in catalogues):
+def _may_be_of_image(engine: EngineSpec, name: str, tables: Sequence[ParameterTable | None]) -> bool:
+    if any(known and known.find(name) for known in tables):
         return False
     if name in UNLISTED:
         return True
     return engine.is_known_from_image_only or (engine.modules != () and bool(MODULE_PARAMETER.match(name)))
 
 
-def _eviction(spec: Spec, catalogues: Sequence[Catalogue | None]) -> Iterator[SpecFinding]:
-    def has_policy(known: Catalogue | None) -> bool:
+def _eviction(spec: Spec, tables: Sequence[ParameterTable | None]) -> Iterator[SpecFinding]:
+    def has_policy(known: ParameterTable | None) -> bool:
         return known is None or spec.memory.eviction in known.parameters["maxmemory-policy"].choices
 
-    if not any(map(has_policy, catalogues)) and not (spec.engine.image and spec.engine.is_version_open):
-        able = [f"{name} {version}" for name, version in recorded() if has_policy(catalogue(name, version))]
+    if not any(map(has_policy, tables)) and not (spec.engine.image and spec.engine.is_version_open):
+        able = [f"{name} {version}" for name, version in recorded() if has_policy(parameter_table(name, version))]
         remedy = f"use {spec.memory.eviction.partition('-')[0]}-lru, or an engine that has it: {listed(able)}"
         yield refuse("memory.eviction", spec.memory.eviction, f"but {spec.engine.title} has no such policy", remedy, "engine")
 
 
-def _problems(spec: Spec, name: str, value: ParameterValue, known: Catalogue | None) -> Iterator[SpecFinding]:
+def _problems(spec: Spec, name: str, value: ParameterValue, known: ParameterTable | None) -> Iterator[SpecFinding]:
     """Yield the first problem of one parameter, if any."""
     path = f"parameters.{name}"
     shown = HIDDEN if _SECRET.search(name) else value
@@ -99,9 +107,9 @@ def _port_advice(spec: Spec, value: ParameterValue) -> str:
     return f"remove it; to publish {what} on port {port} of the Docker host, use network.port_base: {port - offset}"
 
 
-def _unknown(name: str, known: Catalogue) -> SpecFinding:
+def _unknown(name: str, known: ParameterTable) -> SpecFinding:
     engine, version = known.engine, known.version
-    elsewhere = [f"{e} {v}" for e, v in recorded() if (other := catalogue(e, v)) and other.find(name)]
+    elsewhere = [f"{e} {v}" for e, v in recorded() if (other := parameter_table(e, v)) and other.find(name)]
     if elsewhere:
         remedy = f"remove it, or use an engine that knows it: {listed(elsewhere)}"
     elif meant := near(name, known.parameters):
