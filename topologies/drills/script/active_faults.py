@@ -5,8 +5,6 @@ import random
 import re
 from collections.abc import Sequence
 
-from redis.crc import key_slot
-
 from topologies.drills import steady_state
 from topologies.drills.faults.fault import Fault, Scene
 from topologies.drills.faults.network import Isolate, SlowLink
@@ -15,28 +13,25 @@ from topologies.drills.faults.planned_change import Reshard
 from topologies.drills.faults.process import Crash, Hang
 from topologies.drills.faults.process_crash import CrashProcess
 from topologies.drills.faults.rolling_restart import DockerRestart
-from topologies.drills.faults.targets import Roles, choose_targets
+from topologies.drills.faults.targets import choose_targets
 from topologies.drills.script.failover import failover_problem, why_no_failover
-from topologies.drills.script.rejoin import reconnections, unanswered_ping
+from topologies.drills.script.known_roles import Key, KnownRoles
+from topologies.drills.script.rejoin import demote_replaced_primaries, reconnect, unanswered_ping
 from topologies.drills.script.steps import Steps
 from topologies.errors import ToolkitError, UsageError
 from topologies.health.diagnosing.problems import shape_problems
 from topologies.health.observing.endpoint_routes import misrouted_endpoints
-from topologies.health.observing.observation import Observation, observe_fleet, observe_stack
-from topologies.operations.converge.actions import Action, act
+from topologies.health.observing.observation import observe_stack
 from topologies.operations.converge.hand_back import hand_back
-from topologies.operations.converge.replication import watched_primary
 from topologies.operations.switchover import switchover
 from topologies.plan.stop_order import stop_order
 from topologies.servers.node_connections import Fleet
 from topologies.stack.inventory import Access, NodeEntry
-from topologies.util.waiting import Deadline, wait_until
+from topologies.util.waiting import wait_until
 
-Key = str | bytes | None
 Targets = Sequence[NodeEntry]
 
 HEALTHY_SECONDS = 60.0
-START_SECONDS = 1.0
 POLL_SECONDS = 0.02
 
 log = logging.getLogger(__name__)
@@ -46,9 +41,8 @@ class ActiveFaults:
     """With `protects_data`, a fault is refused that would end the last copy of data that is in memory only."""
 
     def __init__(self, access: Access, *, protects_data: bool = False) -> None:
-        self.steps: Steps | None = None
-        """Records the faults while a drill runs."""
         self.has_resharded = False
+        self._steps: Steps | None = None
         self._access = access
         self._protects_data = protects_data
         self._scene = Scene(access, other_side=[access.inventory.network.subnet])
@@ -58,21 +52,28 @@ class ActiveFaults:
         self._away: set[str] = set()
         """Nodes that are crashed, hung or isolated."""
         self._has_lost_primary = False
-        self._roles = Roles(access.inventory, {node.shard: node.name for node in access.inventory.data_nodes if node.member == 1})
-        """The last observed roles. A shard with no reachable primary keeps its last known one."""
-        self._slots: dict[int, Sequence[tuple[int, int]]] = {}
+        self._known = KnownRoles(access)
+
+    @property
+    def is_recorded(self) -> bool:
+        return self._steps is not None
+
+    def record_in(self, steps: Steps | None) -> None:
+        """Make all further faults and heals steps of a drill, until this is called with None."""
+        self._steps = steps
 
     def choose(self, target: str, key: Key) -> tuple[NodeEntry, ...]:
         """Resolve a target to nodes. Raises UsageError if there are none, or one is already crashed, hung or isolated."""
-        shard = self._shard_of(key)
-        inventory = self._roles.inventory
+        self._known.refresh()
+        shard = self._known.shard_of(key)
+        inventory = self._known.roles.inventory
         if re.fullmatch(r"(node|sentinel)(-\d+)+", target):
             nodes: tuple[NodeEntry, ...] = (inventory.node(target),)
         elif target == "replica":
-            nodes = tuple(node for node in self._roles.in_shard(target, shard) if node.name not in self._away)[:1]
+            nodes = tuple(node for node in self._known.roles.in_shard(target, shard) if node.name not in self._away)[:1]
         else:
             words = f"primary of shard {shard}" if target == "primary" else target
-            nodes = choose_targets(words, self._roles, random.Random(0))  # noqa: S311 - every run makes the same choice
+            nodes = choose_targets(words, self._known.roles, random.Random(0))  # noqa: S311 - every run makes the same choice
         if not nodes:
             raise UsageError(f"{inventory.stack} has no replica that runs")
         if away := [node.name for node in nodes if node.name in self._away]:
@@ -85,7 +86,7 @@ class ActiveFaults:
 
     def crash_process(self, targets: Targets) -> str:
         inventory = self._access.inventory
-        hits_primary = any(node.name in self._serving.primaries.values() for node in targets)
+        hits_primary = any(node.name in self._known.serving.primaries.values() for node in targets)
         awaits_takeover = hits_primary and inventory.topology == "replication" and not inventory.declared.uses_aof
         if inventory.declared.restart_policy == "never" or awaits_takeover:  # only the heal brings such a node back
             return self.crash(targets)
@@ -107,20 +108,21 @@ class ActiveFaults:
     def rolling_restart(self, target: str, key: Key) -> str:
         if self._away:
             raise UsageError("a restart ends when all nodes are healthy; call wait_until_healthy() first")
-        targets, primaries = self.choose(target, key), tuple(self._roles.primaries.values())
+        targets, primaries = self.choose(target, key), tuple(self._known.roles.primaries.values())
         for node in targets:
             self._protect_last_copies([node])
         return self._inject(DockerRestart(self._scene, stop_order(targets, primaries), self._problem))
 
     def switchover(self, key: Key) -> str:
-        shard = self._shard_of(key)
-        if self.steps is None:
+        self._known.refresh()
+        shard = self._known.shard_of(key)
+        if self._steps is None:
             return self._switch_over(shard)
-        return self.steps.inject("switchover", [self._roles.primaries[shard]], lambda: self._switch_over(shard))
+        return self._steps.inject("switchover", [self._known.roles.primaries[shard]], lambda: self._switch_over(shard))
 
     def _switch_over(self, shard: int) -> str:
-        done = switchover(self._access, shard=shard, takeover=self._roles.primaries.get(shard) in self._away)
-        self._roles = Roles(self._roles.inventory, {**self._roles.primaries, shard: done.new})
+        done = switchover(self._access, shard=shard, takeover=self._known.roles.primaries.get(shard) in self._away)
+        self._known.note_primary(shard, done.new)
         return f"{done.new} is primary after {done.took_seconds:.3f} s"
 
     def reshard(self, targets: Targets) -> str:
@@ -151,7 +153,7 @@ class ActiveFaults:
                 fault.inject()
 
     def why_no_failover(self) -> str | None:
-        return why_no_failover(self._serving, self._away, self._has_lost_primary)
+        return why_no_failover(self._known.serving, self._away, self._has_lost_primary)
 
     def is_failover_due(self) -> bool:
         return self.why_no_failover() is None
@@ -163,25 +165,25 @@ class ActiveFaults:
 
     def heal(self, hurry: bool = False) -> None:
         """Undo all faults in reverse order. With `hurry`, demote returning primaries without waiting for the sentinels."""
-        if self.steps is None or not (self._faults or self._reshards):
+        if self._steps is None or not (self._faults or self._reshards):
             self._heal(hurry)
             return
-        began = self.steps.run.now()
-        self.steps.record_heal("; ".join(self._heal(hurry)), began=began)
+        began = self._steps.run.now()
+        self._steps.record_heal("; ".join(self._heal(hurry)), began=began)
 
     def _heal(self, hurry: bool) -> list[str]:
         inventory = self._access.inventory
         is_manual = inventory.topology == "replication"
-        if is_manual and self._roles.primaries.get(1) in self._away and self._primary_needs_takeover():
+        if is_manual and self._known.roles.primaries.get(1) in self._away and self._primary_needs_takeover():
             self.switchover(None)
         returning, crashed = set(self._away), self._crashed
         done = self._heal_faults()
         self._away.clear()
         self._has_lost_primary = False
         if returning and (is_manual or (hurry and inventory.sentinels)):
-            self._demote(returning, observe_stack(self._access))
+            demote_replaced_primaries(self._access, returning, self._known.roles.primaries.get(1))
         if crashed and hurry and inventory.topology != "cluster":
-            self._reconnect(crashed)
+            reconnect(self._access, crashed)
         while self._reshards:
             self.wait_until_healthy(HEALTHY_SECONDS)
             done.append(self._reshards[-1].heal())
@@ -219,7 +221,7 @@ class ActiveFaults:
 
     def _take_away(self, fault: Fault) -> str:
         self._away.update(fault.names)
-        self._has_lost_primary |= not self._away.isdisjoint(self._serving.primaries.values())
+        self._has_lost_primary |= not self._away.isdisjoint(self._known.serving.primaries.values())
         return self._inject(fault)
 
     def _inject(self, fault: Fault) -> str:
@@ -228,71 +230,25 @@ class ActiveFaults:
         return self._inject_and_prove(fault)
 
     def _inject_and_prove(self, fault: Fault) -> str:
-        if self.steps is None:
+        if self._steps is None:
             return f"{fault.inject()}: {fault.evidence()}"
-        done = self.steps.inject(fault.name, fault.names, fault.inject)
-        return f"{done}: {self.steps.prove(fault.name, fault.names, fault.evidence)}"
+        done = self._steps.inject(fault.name, fault.names, fault.inject)
+        return f"{done}: {self._steps.prove(fault.name, fault.names, fault.evidence)}"
 
     def _protect_last_copies(self, targets: Targets) -> None:
         if not self._protects_data:
             return
         ended = self._crashed | {node.name for node in targets}
-        running_shards = {node.shard for node in self._roles.inventory.data_nodes if node.name not in ended}
+        running_shards = {node.shard for node in self._known.roles.inventory.data_nodes if node.name not in ended}
         if any(not node.is_sentinel and node.shard not in running_shards for node in targets):
             steady_state.protect_data(self._access, observe_stack(self._access))
-
-    def _shard_of(self, key: Key) -> int:
-        """Refresh roles and slots, and return the shard that holds `key`; without a key, the first one that has slots."""
-        observation = observe_stack(self._access)
-        found = steady_state.current_roles(observation, self._access.inventory)
-        self._roles = Roles(found.inventory, {**self._roles.primaries, **found.primaries})
-        self._slots = {
-            **{shard: slots for shard, slots in self._slots.items() if shard not in found.primaries},
-            **steady_state.current_slots(observation, self._access.inventory),
-        }
-        if key is None or not self._slots:
-            return min(self._slots, default=1)
-        slot = key_slot(key.encode() if isinstance(key, str) else key)
-        for shard, ranges in self._slots.items():
-            if any(first <= slot <= last for first, last in ranges):
-                return shard
-        raise UsageError(f"no node serves the key {key!r} at the moment; call wait_until_healthy() first")
-
-    @property
-    def _serving(self) -> Roles:
-        """The roles without primaries that a reshard has emptied, which neither vote nor fail over."""
-        primaries = {shard: name for shard, name in self._roles.primaries.items() if shard in self._slots or not self._slots}
-        return Roles(self._roles.inventory, primaries)
 
     @property
     def _crashed(self) -> set[str]:
         return {name for fault in self._faults if isinstance(fault, Crash) for name in fault.names}
 
-    def _reconnect(self, started: set[str]) -> None:
-        """Speed up the reconnection of restarted nodes. A node that is slow to answer reconnects by itself later."""
-        inventory, deadline = self._access.inventory, Deadline("the servers that were started", START_SECONDS, POLL_SECONDS)
-        with Fleet(self._access) as fleet:
-            while True:
-                observation = observe_fleet(fleet, inventory)
-                if all(observation.of(name).reachable for name in started) or not deadline.pause():
-                    break
-            for refusal in act(fleet, reconnections(observation, inventory, started), self._access.credentials):
-                log.warning("%s", refusal)
-
     def _primary_needs_takeover(self) -> bool:
         """Whether healing needs a takeover: without AOF, a crashed primary does not start while a replica has its data."""
         inventory = self._access.inventory
         has_successor = any(node.name not in self._away for node in inventory.data_nodes)
-        return self._roles.primaries[1] in self._crashed and has_successor and not inventory.declared.uses_aof
-
-    def _demote(self, returning: set[str], observation: Observation) -> None:
-        """Make returning primaries replicas of the node that has replaced them."""
-        inventory = self._access.inventory
-        name = watched_primary(observation, inventory) if inventory.sentinels else self._roles.primaries.get(1)
-        if name is None:
-            return
-        commands = (("REPLICAOF", inventory.node(name).address, inventory.node(name).port), ("CONFIG", "REWRITE"))
-        stale = [Action(other, commands, None) for other in returning - {name} if observation.of(other).is_primary]
-        with Fleet(self._access) as fleet:
-            for refusal in act(fleet, stale, self._access.credentials):
-                log.warning("%s", refusal)
+        return self._known.roles.primaries[1] in self._crashed and has_successor and not inventory.declared.uses_aof

@@ -1,10 +1,45 @@
-"""How nodes return to a topology without shards: what speeds that up, and when it is complete. Pure."""
+"""How nodes return to a topology without shards: what speeds that up, and when it is complete."""
 
+import logging
 from collections.abc import Collection
 
-from topologies.health.observing.observation import PLACEHOLDER, Observation
-from topologies.operations.converge.actions import Action
-from topologies.stack.inventory import Inventory
+from topologies.health.observing.observation import PLACEHOLDER, Observation, observe_fleet
+from topologies.operations.converge.actions import Action, act
+from topologies.operations.converge.replication import watched_primary
+from topologies.servers.node_connections import Fleet
+from topologies.stack.inventory import Access, Inventory
+from topologies.util.waiting import Deadline
+
+START_SECONDS = 1.0
+POLL_SECONDS = 0.02
+
+log = logging.getLogger(__name__)
+
+
+def demote_replaced_primaries(access: Access, returning: set[str], known_primary: str | None) -> None:
+    """Make returning primaries replicas of the node that the sentinels name, or without sentinels of `known_primary`."""
+    inventory = access.inventory
+    with Fleet(access) as fleet:
+        observation = observe_fleet(fleet, inventory)
+        name = watched_primary(observation, inventory) if inventory.sentinels else known_primary
+        if name is None:
+            return
+        commands = (("REPLICAOF", inventory.node(name).address, inventory.node(name).port), ("CONFIG", "REWRITE"))
+        stale = [Action(other, commands, None) for other in returning - {name} if observation.of(other).is_primary]
+        for refusal in act(fleet, stale, access.credentials):
+            log.warning("%s", refusal)
+
+
+def reconnect(access: Access, started: set[str]) -> None:
+    """Speed up the reconnection of restarted nodes. A node that is slow to answer reconnects by itself later."""
+    deadline = Deadline("the servers that were started", START_SECONDS, POLL_SECONDS)
+    with Fleet(access) as fleet:
+        while True:
+            observation = observe_fleet(fleet, access.inventory)
+            if all(observation.of(name).reachable for name in started) or not deadline.pause():
+                break
+        for refusal in act(fleet, reconnections(observation, access.inventory, started), access.credentials):
+            log.warning("%s", refusal)
 
 
 def reconnections(observation: Observation, inventory: Inventory, names: Collection[str]) -> list[Action]:

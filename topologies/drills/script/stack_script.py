@@ -45,7 +45,7 @@ class StackScenario(Scenario):
         self.remarks.notes += drift_notes(access, observe_stack(access), request.report_progress)
 
     def begin(self, steps: Steps) -> None:
-        self._faults.steps = steps
+        self._faults.record_in(steps)
 
     def conclude(self) -> None:
         self._have_slots_moved = self._faults.has_resharded
@@ -63,7 +63,7 @@ class StackScenario(Scenario):
         try:
             self._faults.heal()
         finally:
-            self._faults.steps = None
+            self._faults.record_in(None)
 
     def after_load(self) -> None:
         access = self.target.access
@@ -89,7 +89,7 @@ class StackScenario(Scenario):
 @contextmanager
 def script_on_stack(access: Access, faults: ActiveFaults, request: ScriptRequest) -> Iterator[ScriptedDrill]:
     """Raises CheckFailed before the load begins if the stack is not healthy."""
-    if faults.steps is not None:
+    if faults.is_recorded:
         raise UsageError(f"a drill runs on {access.inventory.stack} already; end its block first")
     with run_script(request, StackScenario(access, faults, request)) as drill:
         yield drill
