@@ -11,7 +11,6 @@ from typing import Annotated, Any, Literal
 
 import typer
 from rich.console import Console
-from rich.table import Table
 
 from topologies.commands._command import JsonOption, StackOption, make_console, new_app, print_json
 from topologies.commands._console import new_table
@@ -410,14 +409,14 @@ def show_summaries(summaries: Sequence[Mapping[str, Any]]) -> None:
 def show_journal(journal: Journal, directory: Path, *, with_notes: bool = False) -> None:
     """Print the figures and the result of a drill."""
     console = make_console()
-    table = Table(title=f"{journal.drill.title} on {journal.stack}", title_justify="left", box=None, pad_edge=False)
     is_one_run = len(journal.repetitions) == 1
-    for name in ("figure", *(["value"] if is_one_run else ["min", "median", "max"]), "", "allowed"):
-        table.add_column(name, justify="left" if name in ("figure", "") else "right")
+    values = ["value"] if is_one_run else ["min", "median", "max"]
+    table = new_table("figure", *values, "", "allowed", numbers=(*values, "allowed"), ruled=False)
+    console.print(f"{journal.drill.title} on {journal.stack}")
     for figure in journal.figures:
         digits = 3 if figure.unit == "s" else 0
-        values = [figure.most] if is_one_run else [figure.least, figure.middle, figure.most]
-        numbers = [f"{value:,.{digits}f}" for value in values]
+        measured = [figure.most] if is_one_run else [figure.least, figure.middle, figure.most]
+        numbers = [f"{value:,.{digits}f}" for value in measured]
         limit = "" if figure.limit is None else f"{figure.limit:,.{digits}f}"
         table.add_row(figure.name, *numbers, figure.unit, limit)
     console.print(table)
@@ -438,9 +437,7 @@ def show_workloads(journal: Journal) -> None:
     results = worst_workload_results(journal.repetitions)
     if not results:
         return
-    table = Table(box=None, pad_edge=False)
-    for name in ("workload", "", "what happened"):
-        table.add_column(name, overflow="fold")
+    table = new_table("workload", "", "what happened", ruled=False)
     words = {Verdict.TRUE: "holds", Verdict.FALSE: "BROKEN", Verdict.UNKNOWN: "unknown"}
     for use, number in results:
         where = f" (run {number})" if len(journal.repetitions) > 1 else ""

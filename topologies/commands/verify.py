@@ -12,11 +12,11 @@ from typing import Annotated, Any
 
 import typer
 from rich.console import Console
-from rich.table import Table
 
 from topologies.checks.examination import examine_stack
 from topologies.checks.verify import Verification, check_stack, write_junit
 from topologies.commands._command import JsonOption, NameOption, make_console, print_json, stack_of
+from topologies.commands._console import new_table
 from topologies.commands._spec_file import overrides_of
 from topologies.docker.engine.tunnel import reach_stack
 from topologies.errors import ExitCode, Unreachable, UsageError
@@ -41,10 +41,8 @@ def show(console: Console, name: str, verification: Verification) -> None:
     """Print the summary by group, every failure with its reason, and hints about the machine."""
     inventory = verification.inventory
     engine = f"{inventory.engine.name} {inventory.engine.version}"
-    table = Table(title=f"{name}: {inventory.topology}, {engine}, {plural(len(inventory.nodes), 'node')}")
-    table.add_column("what was checked")
-    for heading in ("checks", "failed"):
-        table.add_column(heading, justify="right")
+    console.print(f"{name}: {inventory.topology}, {engine}, {plural(len(inventory.nodes), 'node')}")
+    table = new_table("what was checked", "checks", "failed", numbers=("checks", "failed"))
     for group in dict.fromkeys(check.group for check in verification.checks):
         own = [check for check in verification.checks if check.group == group]
         failed = sum(check.result == "failed" for check in own)
