@@ -5,6 +5,7 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial
+from typing import Any
 
 import redis
 from redis.sentinel import Sentinel
@@ -31,7 +32,7 @@ RECOVERY_SECONDS = 120
 class Writer:
     """A client that adds numbers to a set of its own."""
 
-    client: redis.Redis
+    client: Any
     key: str
     acknowledged: set[bytes] = field(default_factory=set)
     longest_pause: float = 0.0
@@ -104,10 +105,11 @@ def _cost_of(access: Access, failover: Callable[[], object]) -> Cost:
     return Cost(max(writer.longest_pause for writer in writers), lost)
 
 
-def _client(access: Access, sentinel: NodeEntry) -> redis.Redis:
+def _client(access: Access, sentinel: NodeEntry) -> Any:
     options = client_options("app", access.credentials.password("app"), TIMEOUTS, retries=0)
-    finder = Sentinel([(sentinel.address, sentinel.port)], sentinel_kwargs=options, **options)
-    return finder.master_for(access.inventory.sentinel.service)
+    untyped: Any = Sentinel
+    finder = untyped([(sentinel.address, sentinel.port)], sentinel_kwargs=options, **options)
+    return finder.master_for(access.inventory.declared.sentinel.service)
 
 
 def _await_writes(writers: list[Writer]) -> None:
