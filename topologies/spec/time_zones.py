@@ -2,11 +2,15 @@
 
 import base64
 import io
+import struct
 import zoneinfo
 from importlib import resources
 from pathlib import Path
 
 from topologies.errors import InvalidInput
+
+UTC_RULES = struct.pack(">4s16x6llBB4s", b"TZif", 0, 0, 0, 0, 1, 4, 0, 0, 0, b"UTC")
+"""A TZif file (RFC 8536) with one offset of 0 and no transitions. Slim images lack even this zone, which is the default."""
 
 
 def zone_rules(name: str) -> str:
@@ -18,6 +22,8 @@ def zone_rules(name: str) -> str:
     try:  # Python looks here too on machines without time zone data of their own
         return base64.b64encode(resources.files("tzdata").joinpath("zoneinfo", name).read_bytes()).decode()
     except (ModuleNotFoundError, OSError):
+        if name == "UTC":
+            return base64.b64encode(UTC_RULES).decode()
         raise InvalidInput(f"this machine knows no time zone {name}; install the package tzdata (or tzdata-legacy)") from None
 
 
