@@ -183,7 +183,8 @@ def github_job(template: dict[str, Any], _forge: str) -> tuple[dict[str, str], s
     """The steps of the job that are commands; each has a shell of its own, and the path that earlier ones have extended."""
     job = template["jobs"]["check"]
     given = {"GITHUB_BASE_REF": "main", "GITHUB_PATH": ".path", "GH_TOKEN": TOKEN}
-    steps = [step["run"].replace("${{ github.event.number }}", "3") for step in job["steps"] if "run" in step]
+    given |= {"GITHUB_STEP_SUMMARY": ".summary", "GITHUB_REPOSITORY": "shop/shop", "FROM": "shop/shop", "NUMBER": "3"}
+    steps = [step["run"] for step in job["steps"] if "run" in step]
     path = 'export PATH="$(tac .path | tr "\\n" :)$PATH"'
     return job["env"] | given, "\n".join(["set -e; touch .path", *(f"{path}; bash -e -c {shlex.quote(step)}" for step in steps)])
 
