@@ -62,9 +62,11 @@ def test_a_switchover_ends_without_the_command_that_asked_for_it(start):
     with Load(access, "switching", writers=2, pause=0.01) as load:
         load.wait_for(20, HANG_SECONDS)
         with Fleet(access) as fleet:
-            assert request_switchover(access, fleet.links["node-1"], access.inventory.node("node-2"))
-        wait_until("node-2 as primary", lambda: "" if primary_name(access) == "node-2" else "not yet", HANG_SECONDS)
+            old = fleet.links["node-1"]
+            assert request_switchover(access, old, access.inventory.node("node-2"))
+            wait_until("its demotion", lambda: "" if old.ask("ROLE")[0] == "slave" else "not yet", HANG_SECONDS)
         stack.wait_healthy(access, HANG_SECONDS)
+    assert primary_name(access) == "node-2"
     assert lost(access, load.ledger) == []
 
 
