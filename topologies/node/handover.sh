@@ -4,6 +4,7 @@
 # For the rest of the stop, `successor` is the chosen replica, and `handed_over` is `yes` once it has taken over.
 HANDOVER_SECONDS=6
 PAUSE_MS=86400000 # until the server ends, however long this script is held up: it must not acknowledge what its successor lacks
+PROMOTION_MS=500  # what must be left of a mandate
 REWRITE_SECONDS=8
 handed_over=''
 
@@ -233,15 +234,24 @@ request_failover() {
 }
 
 # hand_over_sentinel DEADLINE REPLICA ANSWERING_REPLICAS: changes `successor` if the sentinels promote another replica.
+# The election is held while writes continue, and again if the replica has needed most of its mandate to catch up.
 hand_over_sentinel() {
-    local deadline="$1" replica="$2" answering="$3" voters last_history last_offset replicas
+    local deadline="$1" replica="$2" answering="$3" voters epoch mandate_ms is_elected='' last_history last_offset replicas followers
+    followers=$(printf '%s\n' "$answering" | cut -d ' ' -f 1)
     obstacle="the sentinels have a failover of their own"
     in_time "$deadline" are_sentinels_calm "$replica" || return 1
-    pause_for_successor "$deadline" "$replica" || return
-    # shellcheck disable=SC2046 # one argument for each address
-    if ! lead_failover "$replica" "$last_history" "$last_offset" "$voters" $(printf '%s\n' "$answering" | cut -d ' ' -f 1); then
-        request_failover "$deadline" "$replica" "$last_offset" "$replicas"
+    if win_election "$replica" "$voters"; then
+        is_elected=yes
     fi
+    pause_for_successor "$deadline" "$replica" || return
+    if [ -n "$is_elected" ] && [ $((mandate_ms - $(now_ms))) -lt "$PROMOTION_MS" ]; then
+        win_election "$replica" "$voters" || is_elected=''
+    fi
+    # shellcheck disable=SC2086 # one argument for each address
+    if [ -n "$is_elected" ] && install_successor "$replica" "$last_history" "$last_offset" "$voters" "$epoch" "$mandate_ms" $followers; then
+        return 0
+    fi
+    request_failover "$deadline" "$replica" "$last_offset" "$replicas"
 }
 
 sentinels_know() {

@@ -212,12 +212,9 @@ leave_to_sentinels() {
     say "leaving the failover to the sentinels, because $reason"
 }
 
-# lead_failover SUCCESSOR HISTORY OFFSET VOTERS REPLICA…: true when a sentinel names the successor. One is enough: it tells the others.
-# The successor must have reached OFFSET in HISTORY, the replication id of this node.
-lead_failover() {
-    local successor="$1" history="$2" offset="$3" voters="$4" decision verdict epoch heard
-    shift 4
-
+# win_election SUCCESSOR VOTERS: sets `epoch`, and `mandate_ms` to the time until which the successor may be promoted.
+win_election() {
+    local successor="$1" voters="$2" decision verdict
     decision=$(decide_on_election "$voters")
     verdict=${decision%%: *}
     if [ "${verdict%% *}" != epoch ]; then
@@ -238,8 +235,15 @@ lead_failover() {
         leave_to_sentinels "${decision#*: }"
         return 1
     fi
+    mandate_ms=${verdict#won }
+}
 
-    if ! promote "$successor" "may_promote ${verdict#won } $history $offset"; then
+# install_successor SUCCESSOR HISTORY OFFSET VOTERS EPOCH MANDATE_MS REPLICA…: true when a sentinel names the successor. One is enough:
+# it tells the others. The successor must have reached OFFSET in HISTORY, the replication id of this node.
+install_successor() {
+    local successor="$1" history="$2" offset="$3" voters="$4" epoch="$5" mandate_ms="$6" heard
+    shift 6
+    if ! promote "$successor" "may_promote $mandate_ms $history $offset"; then
         leave_to_sentinels "$successor was not promoted in time"
         return 1
     fi
@@ -254,5 +258,13 @@ lead_failover() {
         leave_to_sentinels "they ignored the announcement"
         return 1
     fi
-    say "$successor was promoted in epoch $epoch of the sentinels, because ${decision#*: }"
+    say "$successor was promoted in epoch $epoch of the sentinels, because a majority of them has voted"
+}
+
+# lead_failover SUCCESSOR HISTORY OFFSET VOTERS REPLICA…
+lead_failover() {
+    local successor="$1" history="$2" offset="$3" voters="$4" epoch mandate_ms
+    shift 4
+    win_election "$successor" "$voters" || return 1
+    install_successor "$successor" "$history" "$offset" "$voters" "$epoch" "$mandate_ms" "$@"
 }

@@ -59,7 +59,7 @@ switch_over() {
     fi
     release_endpoints "$successor"
     # The pause ends before the disk is awaited. Clients that wait here then get READONLY, and ask the sentinels again.
-    change 127.0.0.1 "$PORT" "may_follow $successor $history" "REPLICAOF $successor $LINK_PORT" 'CLIENT UNPAUSE' 'CONFIG REWRITE'
+    change 127.0.0.1 "$PORT" "is_still_primary $history" "REPLICAOF $successor $LINK_PORT" 'CLIENT UNPAUSE' 'CONFIG REWRITE'
     say "handed over to $successor on request, in $(($(now_ms) - began_ms)) ms"
 }
 
