@@ -335,7 +335,7 @@ def _promote_by_primary(fleet: Fleet, switch: Switch, report: Report) -> NodeEnt
     if old is None or switch.takeover:
         return None
     if not request_switchover(fleet.access, fleet.links[old.name], switch.to):
-        report(f"{old.name} does not lead the switchover, so a sentinel is asked; writes pause for up to 2 s")
+        report(f"{old.name} does not lead the switchover, so a sentinel is asked; writes pause for about 2 s")
         return None
 
     def followed() -> NodeEntry | None:  # sentinels that ignore the supervisor may promote another replica

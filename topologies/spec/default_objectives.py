@@ -37,6 +37,7 @@ def policy_of(spec: Spec) -> FailurePolicy:
         backup_age=spec.backup.objectives.rpo_seconds,
         backup_return=spec.backup.objectives.rto_seconds,
         failover_on_crash=replication.failover_on_crash,
+        sentinels=spec.sentinel.count if spec.topology == "sentinel" else 0,
     )
 
 
@@ -59,6 +60,10 @@ def default_objectives(policy: FailurePolicy) -> Objectives:
     """
     fails_over, cluster = policy.fails_over, policy.timing.topology == "cluster"
 
+    switchover = 0.25 if cluster else 2.0
+    if policy.sentinels == 1:  # a primary cannot lead a single sentinel, whose own failover takes two rounds of INFO
+        switchover = 2.5
+
     def failover(kind: FaultKind) -> Limit:
         return "bound" if policy.failover(kind) is not None else "any"
 
@@ -66,7 +71,7 @@ def default_objectives(policy: FailurePolicy) -> Objectives:
         "crash": failover("crash"), "hang": failover("hang"), "partition": failover("partition"), "split": failover("split"),
         "power-loss": failover("power-loss"), "restart": failover("restart"),
         "stop": (0.5 if cluster else 2.5) if policy.takes_over("stop") else "any",
-        "switchover": (0.25 if cluster else 2.0) if policy.replicas and policy.writes_without(1) else "any",
+        "switchover": switchover if policy.replicas and policy.writes_without(1) else "any",
         "replica": OTHERS_SECONDS if policy.replicas and policy.lag is None and policy.writes_without(1) else "any",
         "quorum": "any", "disk": "any", "slow": "any",
         "data-loss": policy.backup_return if policy.backup_return is not None else "any",

@@ -38,6 +38,7 @@ class FailurePolicy:
     backup_age: float | None = None
     backup_return: float | None = None
     failover_on_crash: bool = False
+    sentinels: int = 0
 
     @property
     def fails_over(self) -> bool:

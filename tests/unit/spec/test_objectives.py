@@ -335,6 +335,13 @@ def test_with_a_wait_for_every_replica_nothing_is_lost_and_windows_are_measured_
     assert found.lost["power-loss"] == 2
 
 
+@pytest.mark.parametrize(("count", "seconds"), [(1, 2.5), (3, 2)])
+def test_a_switchover_may_take_longer_with_a_single_sentinel(count, seconds):
+    declared = spec("sentinel", {}, sentinel={"count": count, "quorum": 1})
+    assert objectives_of(declared).unavailable["switchover"] == seconds
+    assert judged.objectives_of(inventory_of(declared), Objectives()).unavailable["switchover"] == seconds
+
+
 def test_a_cluster_without_replicas_has_no_bound() -> None:
     found = default_objectives(policy_of(spec("cluster", {}, replicas=0)))
     assert (found.unavailable["crash"], found.lost["partition"], found.two_primaries) == ("any", 0, 0)

@@ -44,6 +44,7 @@ def policy_of(inventory: Inventory, waits: bool = False) -> FailurePolicy:
         backup_age=backups.rpo_seconds,
         backup_return=backups.rto_seconds,
         failover_on_crash=replication.get("failover_on_crash", False),  # earlier releases deployed stacks without it
+        sentinels=len(inventory.sentinels),
     )
 
 
