@@ -124,7 +124,7 @@ def write_forwarder_of_0_7(shop):
         entrypoint=["sh", "-c", f"echo '{configuration}' > /tmp/haproxy.cfg; exec haproxy -db -f /tmp/haproxy.cfg"],
         labels={FORWARDER_LABEL: shop.stack},
         networks={"back": None, network: {"ipv4_address": f"{node.rpartition('.')[0]}.21"}},
-        healthcheck={"test": ["CMD", "true"], "interval": "1s"},
+        healthcheck={"test": ["CMD", "bash", "-c", ": < /dev/tcp/127.0.0.1/6379"], "interval": "1s"},
         ports=["127.0.0.1::6379"],
         init=True,
     )
@@ -143,7 +143,7 @@ def test_a_login_without_a_password_is_never_open_through_a_forwarder(user):
         own_file.write_text(own_file.read_text().replace("    env_file:", '    ports: ["6379"]\n    env_file:'))
         shop.type("redis-topologies init shop --from compose.yaml --topology standalone", "redis-topologies up shop.yaml")
         write_forwarder_of_0_7(shop)
-        shop.type("docker compose up --detach --no-deps redis")
+        shop.type("docker compose up --wait --no-deps redis")
         is_exposed = forwards_from_neighbours(engine().info())
         assert reaches(address_in_stack(shop, shop.container("redis"))) == is_exposed
 
@@ -156,7 +156,7 @@ def test_a_login_without_a_password_is_never_open_through_a_forwarder(user):
         assert not reaches(address_in_stack(shop, shop.container("redis")))
 
         write_forwarder_of_0_7(shop)
-        shop.type("docker compose up --detach --no-deps redis")
+        shop.type("docker compose up --wait --no-deps redis")
         verified = shop.attempt("redis-topologies verify --stack shop")
         assert verified.returncode == (ExitCode.MISSED if is_exposed else ExitCode.OK), verified.stdout
         assert ("--switch" in verified.stdout) == is_exposed, verified.stdout
