@@ -13,8 +13,6 @@ import time
 from collections.abc import Mapping
 from typing import Any
 
-import redis
-
 from topologies.drills.workloads.judgement import EXAMPLES, Facts, Finding, at, lost, unknown
 from topologies.drills.workloads.player import Instance, Player, WorkloadSettings
 from topologies.drills.workloads.workload import Workload
@@ -51,7 +49,7 @@ class SessionPlayer(Player):
             if instance.until_acknowledged("start", session, lambda: sessions.start(session, {"user": instance.name})):
                 self.logged_in.append(session)
         elif choice < 0.25 or len(self.logged_in) > MAX_SESSIONS:
-            if leaving := self.one_logged_in(instance, keep=False):
+            if leaving := self.one_logged_in(instance):
                 self.log_out(instance, leaving)
         elif choice < 0.4 and self.logged_out:
             self.use(instance, "after", instance.random.choice(self.logged_out[-MAX_SESSIONS:]))
@@ -59,22 +57,25 @@ class SessionPlayer(Player):
             self.use(instance, "seen", used)
 
     def log_out(self, instance: Instance, session: str) -> None:
-        """Uses the session first, because the logout would hide that it was lost."""
-        try:
-            self.use(instance, "seen", session)
-        except (redis.RedisError, OSError):
-            self.logged_in.append(session)
-            raise
+        """Uses the session first, because the logout would hide that it was lost. Other instances go on using it meanwhile."""
+        self.use(instance, "seen", session)
+        if not self.claim(session):
+            return
         if instance.until_acknowledged("logout", session, lambda: instance.state.logout(session)):
             self.logged_out.append(session)
 
-    def one_logged_in(self, instance: Instance, keep: bool = True) -> str | None:
-        """A random session, without `keep` for this instance alone; None when the others have just taken the last one."""
+    def one_logged_in(self, instance: Instance) -> str | None:
+        """A random session; None when the others have just logged the last one out."""
         with self._choosing:
-            if not self.logged_in:
-                return None
-            index = instance.random.randrange(len(self.logged_in))
-            return self.logged_in[index] if keep else self.logged_in.pop(index)
+            return instance.random.choice(self.logged_in) if self.logged_in else None
+
+    def claim(self, session: str) -> bool:
+        """Take a session for its logout; False if another instance has."""
+        with self._choosing:
+            if session not in self.logged_in:
+                return False
+            self.logged_in.remove(session)
+            return True
 
     def use(self, instance: Instance, verb: str, session: str) -> None:
         start = self.now()

@@ -1,9 +1,7 @@
 """The judge of sessions."""
 
-import random
 from concurrent.futures import ThreadPoolExecutor
 from types import SimpleNamespace
-from typing import Any
 
 from tests.unit.drills.workloads.judging import broken, event, judged
 from tests.unit.drills.workloads.test_player import recorded, settings_for
@@ -40,8 +38,7 @@ def test_instances_that_log_out_at_the_same_time_never_get_the_same_session() ->
     player.logged_in = list(sessions)
 
     def take(_instance: int) -> list[str]:
-        instance: Any = SimpleNamespace(random=random.SystemRandom())
-        return list(iter(lambda: player.one_logged_in(instance, keep=False), None))
+        return [session for session in sessions if player.claim(session)]
 
     with ThreadPoolExecutor(8) as pool:
         taken = [session for part in pool.map(take, range(8)) for session in part]
@@ -56,3 +53,14 @@ def test_a_lost_session_is_noticed_although_its_logout_comes_next() -> None:
     instance.random.random = lambda: 0.2  # chooses a logout
     player.step(instance)
     assert [(found.verb, found.value) for found in recorded(player)] == [("seen", 0), ("logout", 0)]
+
+
+def test_other_requests_can_overlap_a_logout():
+    """Otherwise the careless version never writes a session back after its logout."""
+    player, still_offered = SessionPlayer("session", settings_for()), []
+    player.logged_in = ["a"]
+    instance = Instance(player, 1)
+    instance.state = SimpleNamespace(access=lambda *_: still_offered.extend(player.logged_in), logout=lambda _: None)
+    instance.random.random = lambda: 0.2  # chooses a logout
+    player.step(instance)
+    assert (still_offered, player.logged_in, player.logged_out) == (["a"], [], ["a"])
