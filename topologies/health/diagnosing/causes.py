@@ -420,6 +420,8 @@ def can_work(advice: Advice, facts: Facts) -> bool:
         match advice.remedy:
             case remedy if remedy in RESTORES:
                 require_loadable(observation, inventory)
+            case Remedy.TAKEOVER if facts.other_site and facts.other_site.has_taken_over:
+                return False  # that site pauses the nodes here, so that none can be promoted
             case Remedy.TAKEOVER:
                 observation.require_no_standby("a switchover")
                 require_promoter(observation, inventory, advice.arguments[-1])

@@ -23,13 +23,17 @@ PAUSED = "paused"
 class OtherSite:
     """The other site of a standby pair. It has no `observation` if it is managed elsewhere.
 
-    `latest` is the site that was promoted last. It is read only when both sites have a primary, or both are standbys.
+    `latest` is the site that was promoted last. It is read only when this site may be outdated, or both are standbys.
     """
 
     name: str
     has_primary: bool
     observation: Observation | None = None
     latest: str | None = None
+
+    @property
+    def has_taken_over(self) -> bool:
+        return self.has_primary and self.latest == self.name
 
 
 @dataclass(frozen=True)

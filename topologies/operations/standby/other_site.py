@@ -33,7 +33,8 @@ def add_other_site(facts: Facts, access: Access) -> Facts:
 
 def _read(other: Site, here: Observation, records: Mapping[str, Record]) -> OtherSite:
     there, latest = observe_stack(other.access), None
-    if all(map(_has_primary, (here, there))) or all(map(_is_whole_standby, (here, there))):
+    may_be_outdated = _has_primary(there) and (_has_primary(here) or not here.is_standby)
+    if may_be_outdated or all(map(_is_whole_standby, (here, there))):
         theirs = other.read(answering(there))
         latest = TwoPrimaries(here.stack, other.name, claim_of(records, other.name), claim_of(theirs, here.stack)).latest
     return OtherSite(other.name, _has_primary(there), there, latest)

@@ -26,7 +26,7 @@ from topologies.health.diagnosing.preconditions import require_rotatable
 from topologies.health.diagnosing.problem_types import StackState
 from topologies.health.observing.blocked_nodes import BlockedNode
 from topologies.health.observing.drift import Drift
-from topologies.health.observing.facts import Facts
+from topologies.health.observing.facts import Facts, OtherSite
 from topologies.health.observing.obstacles import Obstacle
 from topologies.remedies import Remedy
 from topologies.repair.plan import plan_convergence
@@ -128,6 +128,13 @@ def test_a_second_cause_is_not_hidden_and_waits_for_the_first():
 )
 def test_a_takeover_comes_first_only_where_up_would_refuse(volume, is_stale, remedies):
     assert [step.remedy for step in judged(SENTINEL, without_primary(SENTINEL, volume, is_stale)).advice] == remedies
+
+
+@pytest.mark.parametrize(("promoted_last", "remedy"), [("other", Remedy.UP), (SENTINEL.stack, Remedy.TAKEOVER)])
+def test_no_takeover_is_advised_at_a_site_that_its_standby_has_replaced(promoted_last, remedy):
+    seen = observed(SENTINEL, without_primary(SENTINEL, Volume(is_waiting=True), is_stale=False))
+    other = OtherSite("other", has_primary=True, latest=promoted_last)
+    assert [step.remedy for step in diagnose(Facts(SENTINEL, seen, other_site=other)).advice] == [remedy]
 
 
 def test_no_takeover_is_advised_that_absent_sentinels_would_undo():
