@@ -12,6 +12,7 @@ import yaml
 
 from tests.conftest import TLS_MODE
 from tests.live.harness import Stack, deployed_stack, engine
+from topologies.docker.network.remove_network import NetworkInUse, remove_network
 from topologies.spec.load import parse_spec
 from topologies.stack.ownership import THROWAWAY_OWNER
 from topologies.stack.program_project import OUTPUTS_VARIABLE
@@ -63,4 +64,14 @@ def running_stack(
             yield stack
         finally:
             stack.remove_backups()
-    assert not (left := stack.leftovers()), f"stack {stack.name} left behind: {left}"
+    left = [name for name in stack.leftovers() if not _is_miscounted_network(name)]
+    assert not left, f"stack {stack.name} left behind: {left}"
+
+
+def _is_miscounted_network(name: str) -> bool:
+    """Whether Docker refuses to remove this network although it is empty. One that can be removed is a leftover."""
+    try:
+        remove_network(engine(), name)
+    except NetworkInUse as refusal:
+        return not refusal.containers
+    return False
