@@ -31,7 +31,7 @@ can_lead_switchover() {
 
 # True when the end of the pause cannot lose a write: this node is a replica, or no other node is or may become primary.
 is_switchover_settled() {
-    local peer
+    local peer checked_ms voters
     if [ "$(role_of 127.0.0.1)" = slave ]; then
         return 0
     fi
@@ -40,7 +40,9 @@ is_switchover_settled() {
             return 1
         fi
     done
-    ! is_any_busy "$(voter_views nobody)"
+    checked_ms=$(now_ms)
+    voters=$(reply_seconds=1 voter_views nobody)
+    ! is_any_busy "$voters" && is_fresh "$checked_ms"
 }
 
 has_no_switchover() { [ ! -e "$SWITCHING" ]; }

@@ -197,6 +197,8 @@ class Run:
                 stack.servers[step.words[0]].clients.pop(step.pid, None)
             if "SENTINEL FAILOVER" in str(step) and step is not done:
                 step.kind = "lost"
+            if step.kind == "request" and step.words[1:] == ["CLIENT", "UNPAUSE"] and step is not done:
+                own.has_stalled = True  # as if it had stalled an instant later
         own.is_frozen = True
         stack.advance(FREEZE_MS)
         own.is_frozen = False
