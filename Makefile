@@ -80,7 +80,7 @@ test: ## make check, then every topology, backup, restore, failover and drills o
 test-live: ## The wider live suite; it restarts the Docker engine if no other containers run
 	@$(SETUP) default redis-8.0 client; $(EXAMPLES); $(ENV); $(SLOW) $$ARGS; pytest -q $(RESTART)
 
-test-full: ## Everything: all engines, repetitions, kills at random instants. PART=2/N runs the second of N equal parts
+test-full: ## Everything: all engines, all drills, kills at random instants. PART=2/N runs the second of N equal parts
 	@if [[ "$${PART:-1/1}" = 1/* ]]; then $(MAKE) test ARGS=; fi
 	@$(SETUP) all; $(EXAMPLES); $(ENV); $(SLOW) --full --part "$${PART:-1/1}" $$ARGS; \
 		if [[ "$${PART:-1/1}" = 1/* ]]; then pytest -q $(RESTART); fi
