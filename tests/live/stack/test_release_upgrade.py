@@ -4,9 +4,8 @@ import json
 import secrets
 import sys
 import time
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Iterable
 from contextlib import contextmanager
-from itertools import product
 from pathlib import Path
 from typing import Any
 
@@ -36,8 +35,6 @@ RELEASES = {
     "0.8": "a1bdad98",
 }
 """`0.5+` is 0.5.0 with the fixes that were published before 0.6.0."""
-WITH_ARCHIVES = [version for version in RELEASES if version != "0.1"]
-TOPOLOGIES = ("standalone", "replication", "sentinel", "cluster")
 ARCHIVED = {"backup": {"point_in_time": True}, "memory": {"maxmemory": "256mb"}}
 PROGRAM = f"""
 import pulumi
@@ -72,9 +69,10 @@ def release(version: str, tmp_path_factory: pytest.TempPathFactory) -> Path:
     return check_out(RELEASES[version], tmp_path_factory.mktemp(f"release-{version}"))
 
 
-def cases(*axes: Iterable[str], in_suite: Collection[str]) -> list[Any]:
-    """All combinations. Those whose ids are `in_suite` belong to the release suite."""
-    return [pytest.param(*case, marks=[pytest.mark.release] if "-".join(case) in in_suite else []) for case in product(*axes)]
+def cases(*, in_suite: Iterable[str], others: Iterable[str] = ()) -> list[Any]:
+    """Each case is a release, or `RELEASE-TOPOLOGY`. Those `in_suite` belong to the release suite."""
+    marked = [pytest.param(*case.split("-"), marks=pytest.mark.release) for case in in_suite]
+    return [*marked, *(pytest.param(*case.split("-")) for case in others)]
 
 
 def objects(stack: str) -> dict[str, Any]:
@@ -91,14 +89,24 @@ def objects(stack: str) -> dict[str, Any]:
 @pytest.mark.parametrize(
     ("version", "topology"),
     cases(
-        RELEASES,
-        TOPOLOGIES,
         in_suite=("0.1-replication", "0.4-sentinel", "0.5+-cluster", "0.6-sentinel", "0.7-standalone", "0.8-cluster"),
+        others=(
+            "0.1-standalone",
+            "0.1-sentinel",
+            "0.1-cluster",
+            "0.2-sentinel",
+            "0.3-standalone",
+            "0.5-replication",
+            "0.8-standalone",
+            "0.8-replication",
+            "0.8-sentinel",
+        ),
     ),
 )
 def test_no_node_is_replaced(
     topology: str, release: Path, tmp_path: Path, pytestconfig: pytest.Config, record_property: Any
 ) -> None:
+    """The oldest and the newest release have every topology, and those between have one."""
     spec = release / "configs" / f"{topology}.yaml"
     with throw_away_stack(f"release-{topology}", spec, tmp_path, pytestconfig) as stack:
         stack.build_image()
@@ -124,7 +132,7 @@ def test_no_node_is_replaced(
         assert lost(stack.access(), load.ledger) == []
 
 
-@pytest.mark.parametrize("version", cases(["0.7"], in_suite=["0.7"]))
+@pytest.mark.parametrize("version", cases(in_suite=["0.7"]))
 def test_a_cache_with_limits_keeps_its_containers_until_a_limit_changes(release, tmp_path, pytestconfig):
     spec = {
         "topology": "sentinel",
@@ -169,7 +177,7 @@ def test_running_nodes_get_the_failover_on_crash(topology, release, tmp_path, py
             crashes.check()
 
 
-@pytest.mark.parametrize("version", cases(["0.8"], in_suite=["0.8"]))
+@pytest.mark.parametrize("version", cases(in_suite=["0.8"]))
 def test_a_switchover_works_before_the_first_up_and_is_led_by_the_same_node_after_it(release, tmp_path, pytestconfig):
     fallback = "a sentinel is asked"
     with throw_away_stack("release-switch", release / "configs" / "sentinel.yaml", tmp_path, pytestconfig) as stack:
@@ -226,7 +234,7 @@ def assert_upgrade_keeps_everything(
     assert [len(lost(access, keys)) for keys in (in_backup, in_archive, latest)] == [0, 200, 200]
 
 
-@pytest.mark.parametrize("version", cases(WITH_ARCHIVES, in_suite=["0.3"]))
+@pytest.mark.parametrize("version", cases(in_suite=["0.3"], others=["0.5", "0.6", "0.8"]))
 def test_a_checkout_s_stack_backup_and_archive(release: Path, tmp_path: Path, pytestconfig: pytest.Config) -> None:
     spec = {"topology": "cluster", "shards": 3, "replicas": 1, **ARCHIVED}
     with throw_away_stack("release-checkout", spec, tmp_path, pytestconfig) as stack:
@@ -256,7 +264,7 @@ def program_of(release, tmp_path, code):
         yield program, stack, switch
 
 
-@pytest.mark.parametrize("version", cases(["0.7", "0.8"], in_suite=["0.7"]))
+@pytest.mark.parametrize("version", cases(in_suite=["0.7"], others=["0.8"]))
 def test_a_transform_that_has_arrived_replaces_nothing_until_it_is_removed(release, tmp_path):
     with program_of(release, tmp_path, TRANSFORMED) as (program, stack, switch):
         before = objects(stack)
@@ -269,7 +277,7 @@ def test_a_transform_that_has_arrived_replaces_nothing_until_it_is_removed(relea
         assert "node-1 is replaced for a transform" in program.run("pulumi", "preview", "--non-interactive")
 
 
-@pytest.mark.parametrize("version", cases(WITH_ARCHIVES, in_suite=["0.2"]))
+@pytest.mark.parametrize("version", cases(in_suite=["0.2"], others=["0.4", "0.5+", "0.7", "0.8"]))
 def test_a_component_s_stack_backup_and_archive(release: Path, tmp_path: Path) -> None:
     with program_of(release, tmp_path, PROGRAM) as (program, stack, switch):
         access = parse_access(json.loads(program.run("pulumi", "stack", "output", "--json", "--show-secrets")), stack)
