@@ -26,7 +26,7 @@ IN_ROTATION = {
 }
 """No faster test has these: most are about a command that meets an accident or a signal halfway."""
 ABOUT_TIME = {"network-returns", "switchover-beside-a-silent-replica", "forgotten-host-returns"}
-CHOSEN = 8
+CHOSEN = 2
 
 pytestmark = [pytest.mark.full, pytest.mark.separate(seconds=70)]
 

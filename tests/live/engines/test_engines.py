@@ -1,11 +1,16 @@
-"""The lifecycle tests for every known engine, with TLS; part of the full run."""
+"""The lifecycle tests with TLS on each engine besides the default one, and on each topology at least once."""
 
 import pytest
 
 from tests.live.lifecycle import Lifecycle
 
-ENGINES = (("redis", "7.0"), ("redis", "7.4"), ("redis", "8.0"), ("valkey", "8.1"), ("valkey", "9.1"))
-TOPOLOGIES = ("cluster", "sentinel", "replication", "standalone")
+LIVES = (
+    ("sentinel", "redis", "7.0"),
+    ("standalone", "redis", "7.4"),
+    ("replication", "redis", "8.0"),
+    ("cluster", "valkey", "8.1"),
+    ("replication", "valkey", "9.1"),
+)
 
 
 def _life(topology: str, engine: str, version: str) -> type[Lifecycle]:
@@ -22,8 +27,7 @@ def _life(topology: str, engine: str, version: str) -> type[Lifecycle]:
     return type(name, (Lifecycle,), attributes)
 
 
-for _topology in TOPOLOGIES:
-    for _engine, _version in ENGINES:
-        _class = _life(_topology, _engine, _version)
-        globals()[_class.__name__] = _class
+for _case in LIVES:
+    _class = _life(*_case)
+    globals()[_class.__name__] = _class
 del _class

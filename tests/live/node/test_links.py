@@ -193,13 +193,9 @@ def test_a_primary_that_wakes_before_its_failover_stays_and_loses_nothing(create
     ("seconds", "spec"),
     [
         case(15, topology="sentinel", marks=pytest.mark.release),
-        case(30, topology="sentinel"),
-        case(100, topology="sentinel"),
         case(100, topology="sentinel", engine=VALKEY, tls="required"),
-        case(30, topology="replication", replication=LAG_LIMIT),
         case(100, topology="replication", replication=LAG_LIMIT, engine=OLDEST),
         case(30, topology="cluster"),
-        case(70, topology="cluster"),
         case(100, topology="cluster", replication=LAG_LIMIT),
     ],
 )

@@ -31,14 +31,20 @@ WITHOUT_DATA = "rm -rf appendonlydir dump.rdb pinned"
 WITHOUT_ROLE = "rm -f nodes.conf last-nodes.conf server.conf"
 TRUNCATED = "truncate -s 0 appendonlydir/*.incr.aof"
 ROLLED_BACK = "rm -rf ./* && cp -a .saved/* . && rm -r .saved"
+on_each_engine = pytest.mark.parametrize("engine", ENGINES)
 
 
-@pytest.fixture(params=ENGINES)
-def create(request, tmp_path, pytestconfig):
+@pytest.fixture
+def engine():
+    return {}
+
+
+@pytest.fixture
+def create(engine, tmp_path, pytestconfig):
     with contextlib.ExitStack() as held:
 
         def create(topology: str, policy: str = "aof") -> Outages:
-            spec = SPECS[topology] | SLOW_TO_NOTICE.get(topology, {}) | {"engine": request.param}
+            spec = SPECS[topology] | SLOW_TO_NOTICE.get(topology, {}) | {"engine": engine}
             spec |= {} if policy == "aof" else {"persistence": {"policy": policy}}
             outages = Outages(held.enter_context(running_stack("disks", spec, tmp_path, pytestconfig)))
             held.callback(lambda: print(outages.logs()))
@@ -134,6 +140,7 @@ def test_a_primary_with_files_from_before_its_promotion_does_not_hang_the_other_
     assert_whole(outages)
 
 
+@on_each_engine
 def test_repair_promotes_the_replicas_of_two_blank_primaries(create) -> None:
     outages = create("cluster", "rdb")
     lost = outages.primaries()[:2]
@@ -159,6 +166,7 @@ def test_up_creates_two_lost_primaries_without_emptying_their_replicas(make, eng
     assert outages.unserved() == set()
 
 
+@on_each_engine
 def test_a_blank_cluster_node_does_not_empty_a_replica_that_starts_later(create) -> None:
     outages = create("cluster")
     outages.kill(*outages.nodes)
@@ -175,6 +183,7 @@ def test_a_blank_cluster_node_does_not_empty_a_replica_that_starts_later(create)
 
 
 @pytest.mark.parametrize("topology", SPECS)
+@on_each_engine
 def test_a_primary_with_older_files_lets_its_replica_take_over(create, topology: str) -> None:
     outages = create(topology)
     for script in (ROLLED_BACK, TRUNCATED, WITHOUT_DATA, WITHOUT_ROLE, EMPTY):

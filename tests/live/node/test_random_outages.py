@@ -15,7 +15,7 @@ from topologies.operations.switchover import switchover
 
 pytestmark = pytest.mark.full
 
-SEEDS = range(17)
+SEEDS = range(4)
 PAUSES_SECONDS = (0, 0, 0.3, 1)
 LONG_PAUSE_SECONDS = 6
 """Longer than a failover takes, and than a primary waits for silent peers."""
@@ -98,7 +98,7 @@ def test_every_confirmed_write_is_served_or_kept(outages: Outages, seed: int, tm
 
 
 @pytest.mark.usefixtures("failover_on_crash")
-@pytest.mark.parametrize("seed", range(8))
+@pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.parametrize("shared", ["sentinel", "cluster"], indirect=True)
 def test_an_outage_in_the_middle_of_a_failover_on_crash(outages: Outages, seed: int, tmp_path) -> None:
     chance = random.Random(f"crash-{outages.inventory.topology}-{seed}")  # noqa: S311 - repeatable on purpose

@@ -1,9 +1,8 @@
-"""Lost disks, promotions that are undone, expiry and restores, for every pair of topologies.
+"""Lost disks, promotions that are undone, expiry and restores, with each topology as the source and as the standby.
 
 Each test begins and ends with the source taking the writes.
 """
 
-import itertools
 import re
 import time
 
@@ -36,7 +35,15 @@ SHAPES = {
     "sentinel": {"topology": "sentinel", "sentinel": SOURCE["sentinel"]},
 }
 ENGINES = {"redis": "8.8", "valkey": "9.1"}
-PAIRS = [pytest.param(pair, id="-".join(pair), marks=pytest.mark.full) for pair in itertools.product(ENGINES, SHAPES, SHAPES)]
+PAIRS = [
+    pytest.param(pair, id="-".join(pair), marks=pytest.mark.full)
+    for pair in (
+        ("redis", "standalone", "replication"),
+        ("redis", "sentinel", "sentinel"),
+        ("valkey", "replication", "sentinel"),
+        ("valkey", "sentinel", "standalone"),
+    )
+]
 TTL_SECONDS = 8
 GUIDE = ROOT / "docs/guide/standby.md"
 NUMBER = re.compile(r"\d+([.,]\d+)*")

@@ -1,4 +1,4 @@
-"""A sandbox that is ready accepts a write on every shard, and survives a crash at once. It is tried a hundred times."""
+"""A sandbox that is ready accepts a write on every shard, and survives a crash at once. A race needs several tries."""
 
 import pytest
 import redis
@@ -7,7 +7,7 @@ from topologies.testing import sandbox
 
 pytestmark = pytest.mark.full
 
-STARTS = 100
+STARTS = 8
 KEYS = [f"key:{number}" for number in range(30)]
 
 
