@@ -1,4 +1,4 @@
-"""Generates scenarios, plays them, and reports what the judges find. See docs/explore.md.
+"""Generates scenarios, plays them, and reports what the judges find. See tests/explore/README.md.
 
 usage: python -m tests.explore.run [FILE…] [--seed N] [--count N] [--only DIMENSION=VALUE,…] [--release COMMIT] [--shrink TRIES]
 """

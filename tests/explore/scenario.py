@@ -158,4 +158,4 @@ def _read_step(text: str) -> Step:
             return Run(found[1])
         if isinstance(interruption := found[2] if found[2] in SIGNALS else _read_step(found[2]), Accident | str):
             return Run(found[1], interruption, int(found[3]))
-    raise InvalidInput(f"`{text}` is no step of a scenario; docs/explore.md lists the steps")
+    raise InvalidInput(f"`{text}` is no step of a scenario; tests/explore/README.md lists the steps")

@@ -12,7 +12,7 @@ import yaml
 
 from topologies.paths import PROJECT_FOLDER
 
-PATTERNS = ("*.md", "docs/**/*.md", "examples/*/README.md", "bench/*.md", "toolchain/*.md")
+PATTERNS = ("*.md", "docs/**/*.md", "examples/*/README.md", "bench/*.md", "toolchain/*.md", "tests/explore/*.md")
 PAGES = sorted(page for pattern in PATTERNS for page in PROJECT_FOLDER.glob(pattern))
 LINK = re.compile(r"\[[^\]]*\]\((?!https?:|mailto:)([^)\s]+)\)")
 HEADING = re.compile(r"^#+ +(.+?)\s*$", re.MULTILINE)
