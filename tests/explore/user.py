@@ -30,7 +30,7 @@ def is_action(command: str, stacks: Collection[str]) -> bool:
     program, *words = shlex.split(command)
     names = (*(f"redis-{stack}-" for stack in stacks), *(f"-H {host['docker']} swarm " for host in HOSTS.values()))
     is_ours = program == "redis-topologies" or (program == "docker" and any(name in command for name in names))
-    return is_ours and not ONLY_SHOW.intersection(words)
+    return is_ours and ("KILL" in words or not ONLY_SHOW.intersection(words))
 
 
 def follow_advice(

@@ -85,6 +85,8 @@ def test_a_busy_stack_is_asked_again_but_not_for_ever() -> None:
         ("redis-topologies repair --stack shop", True),
         ("redis-topologies repair --stack shop --dry-run", False),
         ("redis-topologies status --stack shop", False),
+        ("redis-topologies cli CLIENT KILL TYPE normal --stack shop", True),
+        ("redis-topologies cli ROLE --stack shop", False),
         ("docker start redis-shop-node-1", True),
         ("docker system prune", False),
         pytest.param(f"docker -H {HOSTS['c']['docker']} swarm leave --force", True, id="a host of this worker"),

@@ -115,7 +115,8 @@ def _full_endpoints(facts: Facts, _problems: Sequence[Problem]) -> Found:
     close = Remedy.CLI(facts.stack, "CLIENT", "KILL", "TYPE", "normal", when="to disconnect all clients now")
     for blocked in facts.blocked:
         if _is_endpoint(blocked.node, facts):
-            yield PlainProblem(ProblemKind.MAXCLIENTS, (blocked.node,), blocked.text), [by_hand(END_THE_LEAK), close]
+            advice = [close] if blocked.has_dead_clients else [by_hand(END_THE_LEAK), close]
+            yield PlainProblem(ProblemKind.MAXCLIENTS, (blocked.node,), blocked.text), advice
 
 
 def _blocked(facts: Facts, _problems: Sequence[Problem]) -> Found:

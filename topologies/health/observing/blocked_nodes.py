@@ -15,6 +15,7 @@ from topologies.errors import ToolkitError
 from topologies.health.observing.observation import Observation
 from topologies.health.observing.obstacles import Obstacle, drops_connections, obstacle_in
 from topologies.servers.node_connections import endpoint
+from topologies.stack.endpoint_entry import EndpointEntry
 from topologies.stack.inventory import Inventory, NodeEntry
 from topologies.util.tcp_sockets import ESTABLISHED, LISTEN, parse_sockets
 
@@ -26,12 +27,13 @@ log = logging.getLogger(__name__)
 
 @dataclass(frozen=True)
 class BlockedNode:
-    """`command` is SCRIPT or FUNCTION, whichever can kill what runs."""
+    """`command` is SCRIPT or FUNCTION, whichever can kill what runs. With `has_dead_clients`, no application is to blame."""
 
     node: str
     obstacle: Obstacle
     text: str
     command: str = ""
+    has_dead_clients: bool = False
 
 
 def blocked_nodes(observation: Observation, inventory: Inventory) -> Iterator[BlockedNode]:
@@ -54,8 +56,19 @@ def full_endpoints(observation: Observation, inventory: Inventory, misrouted: Ma
         of_primary = _clients(primaries[0], inventory)
         is_crowded = max(own.total(), of_primary.total()) >= inventory.declared.limits.maxclients - ENDPOINT_MARGIN
         if is_crowded or obstacle_in(misrouted[entry.name]) is Obstacle.MAXCLIENTS:
-            holders = own if 2 * own.total() >= of_primary.total() else of_primary
-            yield BlockedNode(entry.name, Obstacle.MAXCLIENTS, _crowded(entry.name, inventory, holders))
+            yield full_endpoint(entry, inventory, own, of_primary)
+
+
+def full_endpoint(entry: EndpointEntry, inventory: Inventory, own: Counter[str], of_primary: Counter[str]) -> BlockedNode:
+    """Say who holds the connections, given the clients of the endpoint and those of the primary. Pure."""
+    if 2 * own.total() >= of_primary.total():
+        return BlockedNode(entry.name, Obstacle.MAXCLIENTS, _crowded(entry.name, inventory, own))
+    # A close that is lost in a network outage reaches the server only with its next keepalive, after up to five minutes.
+    dead = of_primary[entry.address] - own.total()
+    if 2 * dead > of_primary.total():
+        text = f"{entry.name} rejects new connections, because the primary still holds {dead} that {entry.name} has closed"
+        return BlockedNode(entry.name, Obstacle.MAXCLIENTS, text, has_dead_clients=True)
+    return BlockedNode(entry.name, Obstacle.MAXCLIENTS, _crowded(entry.name, inventory, of_primary))
 
 
 def _crowded(name: str, inventory: Inventory, clients: Counter[str]) -> str:

@@ -1,5 +1,6 @@
 """The diagnosis names each cause once, with its symptoms and with advice that can work."""
 
+from collections import Counter
 from dataclasses import replace
 
 import pytest
@@ -24,7 +25,7 @@ from topologies.errors import CheckFailed
 from topologies.health.diagnosing.diagnosis import diagnose
 from topologies.health.diagnosing.preconditions import require_rotatable
 from topologies.health.diagnosing.problem_types import StackState
-from topologies.health.observing.blocked_nodes import BlockedNode
+from topologies.health.observing.blocked_nodes import BlockedNode, full_endpoint
 from topologies.health.observing.drift import Drift
 from topologies.health.observing.facts import Facts, OtherSite
 from topologies.health.observing.obstacles import Obstacle
@@ -74,6 +75,25 @@ def test_a_full_endpoint_hides_no_lost_replica():
     assert found.advice[0] == UP
     alone = judged(inventory, watched(inventory), blocked=(full,), misrouted={"endpoint": "it leads nowhere"})
     assert alone.reasons == (full.text,)
+
+
+@pytest.mark.parametrize(
+    ("own", "from_endpoint", "direct", "blamed"),
+    [
+        (160, 161, 9, "160 of 160 come from 10.0.0.7"),
+        (2, 3, 167, "167 of 170 come from 10.0.0.7"),
+        (1, 161, 9, "the primary still holds 160 that endpoint has closed"),
+    ],
+)
+def test_an_application_is_blamed_only_for_connections_that_it_holds(own, from_endpoint, direct, blamed):
+    inventory = inventory_of("sentinel", endpoint={})
+    (entry,) = inventory.endpoints
+    of_primary = Counter({entry.address: from_endpoint, "10.0.0.7": direct})
+    full = full_endpoint(entry, inventory, Counter({"10.0.0.7": own}), of_primary)
+    said = "\n".join(map(str, cause_lines(judged(inventory, watched(inventory), blocked=(full,)), with_symptoms=True)))
+    assert blamed in said
+    assert "CLIENT KILL" in said
+    assert ("restart the application" in said) == ("come from" in blamed)
 
 
 def test_backups_that_fall_behind_without_a_primary_get_no_advice_of_their_own():
