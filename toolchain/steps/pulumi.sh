@@ -110,23 +110,25 @@ fetch_go() {
     chmod a+x "$folder"/bin/* "$folder"/pkg/tool/*/*
 }
 
-# go_build FOLDER PACKAGE OUTPUT [FLAG...]
+# go_build FOLDER PACKAGE OUTPUT [TAGS [LINKER_FLAGS]]: the flags shorten the build. It has no debug data, and only the
+# standard library is compiled with inlining. The compiler collects garbage less often, until it needs much memory.
 go_build() {
-    local folder="$1" package="$2" output="$3"
-    shift 3
+    local folder="$1" package="$2" output="$3" tags="${4:-}" linker_flags="${5:-}"
     # The build fails when it would have to change go.mod or go.sum.
-    (cd "$TOOLCHAIN_SOURCE/$folder" && GOWORK=off GOFLAGS=-mod=readonly CGO_ENABLED=0 go build -v "$@" -o "$output" "$package")
+    GOWORK=off GOFLAGS=-mod=readonly CGO_ENABLED=0 GOGC=400 GOMEMLIMIT=1500MiB go -C "$folder" build -v -tags "$tags" \
+        -gcflags 'all=-dwarf=false -l' -gcflags 'std=-dwarf=false' -ldflags "-s -w $linker_flags" -o "$output" "$package"
 }
 
 work_cli() {
-    go_build pulumi github.com/pulumi/pulumi/pkg/v3/cmd/pulumi "$1/pulumi" \
-        -ldflags "-X github.com/pulumi/pulumi/sdk/v3/go/common/version.Version=v$PULUMI_VERSION"
+    go_build "$TOOLCHAIN_SOURCE/pulumi" github.com/pulumi/pulumi/pkg/v3/cmd/pulumi "$1/pulumi" "" \
+        "-X github.com/pulumi/pulumi/sdk/v3/go/common/version.Version=v$PULUMI_VERSION"
     install_piece "$1/pulumi" pulumi
 }
 
 work_language() {
     local sdk
-    go_build pulumi-language-python github.com/pulumi/pulumi/sdk/v3/python/cmd/pulumi-language-python "$1/pulumi-language-python"
+    go_build "$TOOLCHAIN_SOURCE/pulumi-language-python" github.com/pulumi/pulumi/sdk/v3/python/cmd/pulumi-language-python \
+        "$1/pulumi-language-python"
     install_piece "$1/pulumi-language-python" pulumi-language-python
     sdk="$(cd "$TOOLCHAIN_SOURCE/pulumi" && go list -m -f '{{.Dir}}' github.com/pulumi/pulumi/sdk/v3)"
     install_piece "$sdk/python/cmd/pulumi-language-python-exec" pulumi-language-python-exec
@@ -137,11 +139,11 @@ work_plugin() {
     local source="$1/pulumi-resource-docker"
     cp -R "$TOOLCHAIN_SOURCE/pulumi-resource-docker" "$source"
     cd "$source"
-    export GOWORK=off GOFLAGS=-mod=readonly CGO_ENABLED=0
-    go build -v -tags no_compose -o "$1/pulumi-tfgen-docker" ./cmd/pulumi-tfgen-docker
+    export GOWORK=off GOFLAGS=-mod=readonly
+    go_build . ./cmd/pulumi-tfgen-docker "$1/pulumi-tfgen-docker" no_compose
     "$1/pulumi-tfgen-docker" schema --out "$1/schema" --skip-docs --skip-examples
     cp "$1/schema/schema.json" cmd/pulumi-resource-docker/
-    go build -v -tags no_compose -o "$1/provider" ./cmd/pulumi-resource-docker
+    go_build . ./cmd/pulumi-resource-docker "$1/provider" no_compose
     install_piece "$1/provider" pulumi-resource-docker.built
 }
 
