@@ -19,7 +19,7 @@ from pathlib import Path
 from typing import Any
 
 from bench.client_latency import with_p99
-from bench.comparison import Comparison
+from bench.comparison import NEAR_FLOOR, Comparison
 from bench.pulumi_stack import ROOT, PulumiStack, pulumi_stack
 from bench.usage import Usage, measured, resources, seconds
 from topologies.backup.docker_objects import HOME, LOCAL, home_volume, repository_volume
@@ -168,11 +168,11 @@ def compare_backup(rounds: int, scale: float) -> list[Comparison]:
     stored, copied = rate("stored"), rate("save and copy")
     return [
         Comparison("`backup create`, verified, next to a restore until loaded", "s", seconds(usages["backup"]), loaded, 2.5),
-        Comparison("part: storing, next to restic with a file", "s", figures["stored"], figures["restic backup"]),
+        Comparison("part: storing, next to restic with a file", "s", figures["stored"], figures["restic backup"], NEAR_FLOOR),
         Comparison("part: the rest, next to fetching, loading and DEBUG DIGEST", "s", figures["checked"], figures["plain check"]),
         Comparison("floor: restic stores and fetches, a server loads; no digest", "s", figures["backup floor"], loaded),
         Comparison("the same with the server's own DEBUG DIGEST", "s", figures["backup by hand"], loaded),
-        Comparison("`backup create` until stored, next to BGSAVE and a copy", "MB/s", stored, copied, 0.6, more_is_better=True),
+        Comparison("`backup create` until stored, next to BGSAVE and a copy", "MB/s", stored, copied),
         Comparison("floor: restic stores a file", "MB/s", rate("restic backup"), copied),
         *resources("`backup create`, next to BGSAVE alone", usages["backup"], usages["save"]),
         Comparison("p99 of clients during `backup create`, next to the time without", "ms", figures["backup p99"], quiet, 1.5),

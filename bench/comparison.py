@@ -4,6 +4,9 @@ import statistics
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+NEAR_FLOOR = 1.25
+"""The target of a comparison whose peer is its floor: the part of the work that cannot be left out."""
+
 
 @dataclass(frozen=True)
 class Comparison:

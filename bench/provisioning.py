@@ -55,7 +55,7 @@ def compare_provisioning(rounds: int) -> list[Comparison]:
                 stack.run("make", "up", f"STACK={stack.name}")
     minimal_first, minimal_unchanged, floor, with_libraries = zip(*minimal, strict=True)
     return [
-        Comparison("first pulumi up, next to docker run", "s", tuple(first), tuple(docker), target=2.0),
+        Comparison("first pulumi up, next to docker run", "s", tuple(first), tuple(docker)),
         Comparison("floor: a minimal Pulumi program and redis-cli, next to the same", "s", minimal_first, tuple(docker)),
         Comparison("first pulumi up, next to a minimal Pulumi program", "s", tuple(first), minimal_first, target=1.0),
         Comparison("unchanged make up, next to the unchanged minimal program", "s", seconds(by_make), minimal_unchanged, 2.1),

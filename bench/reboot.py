@@ -4,14 +4,13 @@ import time
 
 from redis import RedisError
 
-from bench.comparison import Comparison
+from bench.comparison import NEAR_FLOOR, Comparison
 from bench.crash_targets import Target, our_stack, plain_servers
 from bench.docker_run_cluster import docker
 from bench.failover import KEYS, WAIT_SECONDS, add_small_keys, await_replicas
 from topologies.util.waiting import retry, wait_until
 
 GIGABYTES = 2
-ALLOWED_FACTOR, ALLOWED_SECONDS = 1.2, 5
 ENDS = {"reboot": "stop", "power cut": "kill"}
 
 
@@ -26,14 +25,14 @@ def compare(rounds: int, scale: float) -> list[Comparison]:
     with plain_servers(fields) as plain:
         add_small_keys(plain, keys)
         loading, synced = zip(*(_restart(plain, "stop") for _ in range(rounds)), strict=True)
-    allowed = round(ALLOWED_FACTOR + ALLOWED_SECONDS / max(loading), 2)
     rows = [Comparison("floor: a plain replica is online again", "s", synced, loading)]
     with our_stack(fields) as ours:
         add_small_keys(ours, keys)
         for name, end in ENDS.items():
             seconds = tuple(_restart(ours, end)[0] for _ in range(rounds))
-            target = allowed if name == "reboot" else None
-            rows.append(Comparison(f"{name}: no writes, next to a plain server's loading", "s", seconds, loading, target))
+            target = NEAR_FLOOR if name == "reboot" else None
+            rows.append(Comparison(f"{name}: no writes, next to a plain server's loading", "s", seconds, loading))
+            rows.append(Comparison(f"{name}: no writes, next to the floor", "s", seconds, synced, target))
     return rows
 
 

@@ -101,6 +101,7 @@ def _rows(engine: str, ours: Side, peer: Side, floors: list[float], empty_p99s: 
         Comparison(f"{name}, next to redis-cli", "keys/s", tuple(ours.speeds), tuple(peer.speeds), speed, more_is_better=True),
         Comparison(f"{name}: p99 of clients", "ms", tuple(ours.p99s), tuple(peer.p99s), p99),
         Comparison(f"{name}: floor, the servers' copying alone", "keys/s", tuple(floors), tuple(peer.speeds)),
+        Comparison(f"{name}, next to that floor", "keys/s", tuple(ours.speeds), tuple(floors), more_is_better=True),
         Comparison(f"{name}: floor, p99 while empty slots move", "ms", tuple(empty_p99s), tuple(peer.p99s)),
         Comparison(f"{name}: CPU time", "µs/key", tuple(ours.cpu_microseconds), tuple(peer.cpu_microseconds)),
         Comparison(f"{name}: peak memory", "MB", tuple(ours.megabytes)),
