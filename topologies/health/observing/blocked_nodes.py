@@ -54,13 +54,15 @@ def full_endpoints(observation: Observation, inventory: Inventory, misrouted: Ma
     for entry in (entry for entry in inventory.endpoints if entry.name in misrouted):
         own = _clients_of(inventory, entry.docker_host, entry.container, [listener.port for listener in entry.listeners])
         of_primary = _clients(primaries[0], inventory)
-        is_crowded = max(own.total(), of_primary.total()) >= inventory.declared.limits.maxclients - ENDPOINT_MARGIN
+        is_crowded = max((own or Counter()).total(), of_primary.total()) >= inventory.declared.limits.maxclients - ENDPOINT_MARGIN
         if is_crowded or obstacle_in(misrouted[entry.name]) is Obstacle.MAXCLIENTS:
             yield full_endpoint(entry, inventory, own, of_primary)
 
 
-def full_endpoint(entry: EndpointEntry, inventory: Inventory, own: Counter[str], of_primary: Counter[str]) -> BlockedNode:
-    """Say who holds the connections, given the clients of the endpoint and those of the primary. Pure."""
+def full_endpoint(entry: EndpointEntry, inventory: Inventory, own: Counter[str] | None, of_primary: Counter[str]) -> BlockedNode:
+    """Say who holds the connections, given the clients of the endpoint (None if unknown) and those of the primary. Pure."""
+    if own is None:
+        return BlockedNode(entry.name, Obstacle.MAXCLIENTS, _crowded(entry.name, inventory, of_primary))
     if 2 * own.total() >= of_primary.total():
         return BlockedNode(entry.name, Obstacle.MAXCLIENTS, _crowded(entry.name, inventory, own))
     # A close that is lost in a network outage reaches the server only with its next keepalive, after up to five minutes.
@@ -93,13 +95,14 @@ def _clients(node: NodeEntry, inventory: Inventory) -> Counter[str]:
         return Counter()
 
 
-def _clients_of(inventory: Inventory, docker_host: str, container: str, ports: Iterable[int]) -> Counter[str]:
+def _clients_of(inventory: Inventory, docker_host: str, container: str, ports: Iterable[int]) -> Counter[str] | None:
     try:
         with closing(docker_client(inventory.engine_address(docker_host), DOCKER_SECONDS)) as client:
-            return clients_in(run_script(client.containers.get(container), "cat /proc/net/tcp")[1], ports)
+            code, table = run_script(client.containers.get(container), "cat /proc/net/tcp")
     except (ToolkitError, DockerException) as error:
         log.info("the connections of %s are unknown: %s", container, error)
-        return Counter()
+        return None
+    return None if code else clients_in(table, ports)
 
 
 def clients_in(table: str, ports: Iterable[int]) -> Counter[str]:

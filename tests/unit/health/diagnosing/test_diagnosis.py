@@ -83,13 +83,14 @@ def test_a_full_endpoint_hides_no_lost_replica():
         (160, 161, 9, "160 of 160 come from 10.0.0.7"),
         (2, 3, 167, "167 of 170 come from 10.0.0.7"),
         (1, 161, 9, "the primary still holds 160 that endpoint has closed"),
+        (None, 161, 9, "161 of 170 come from"),
     ],
 )
 def test_an_application_is_blamed_only_for_connections_that_it_holds(own, from_endpoint, direct, blamed):
     inventory = inventory_of("sentinel", endpoint={})
     (entry,) = inventory.endpoints
     of_primary = Counter({entry.address: from_endpoint, "10.0.0.7": direct})
-    full = full_endpoint(entry, inventory, Counter({"10.0.0.7": own}), of_primary)
+    full = full_endpoint(entry, inventory, None if own is None else Counter({"10.0.0.7": own}), of_primary)
     said = "\n".join(map(str, cause_lines(judged(inventory, watched(inventory), blocked=(full,)), with_symptoms=True)))
     assert blamed in said
     assert "CLIENT KILL" in said
