@@ -18,7 +18,7 @@ from topologies.migration.source_flows import Flows
 from topologies.migration.source_server import Login, binary_connection
 from topologies.migration.target import Target, stack_as_source
 from topologies.servers.server_connection import BinaryConnection
-from topologies.stack.inventory import Access, Engine
+from topologies.stack.inventory import Access, TemporaryEngine
 
 MODULE = "/opt/tally.so"
 FOLDER = "/tmp"  # noqa: S108 - in the containers
@@ -70,7 +70,7 @@ def contents_of(servers: Source | Access) -> dict:
 
 
 @contextmanager
-def following(source: Source, target: Target, relay_engine: Engine) -> Iterator[Flows]:
+def following(source: Source, target: Target, relay_engine: TemporaryEngine) -> Iterator[Flows]:
     """A migration that has copied all keys, and passes on changes when it is asked to."""
     name = fresh_name("relay")
     try:

@@ -53,7 +53,7 @@ def written(request, tmp_path_factory):
     with ExitStack() as stack:
         origin, other, away = (stack.enter_context(plain_source(*APPEND_ONLY, image=f"{name}-{version}")) for _ in range(3))
         cluster = stack.enter_context(cluster_of(name, version))
-        source, engine = as_source(origin), cluster.inventory.engine
+        source, engine = as_source(origin), cluster.inventory.temporary_engine
         [server] = stack.enter_context(connected(source))
         [network] = away.container.attrs["NetworkSettings"]["Networks"].values()
         away_address = f"{network['IPAddress']}:{PORT}"
