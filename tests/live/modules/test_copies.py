@@ -361,7 +361,7 @@ def test_a_source_without_psync_arrives_with_rules_and_indexes(stack, app, sourc
     migrate(stack, "cut-over").ok().says("aliases and dictionaries")
     assert sorted(run(app, "FT._LIST")[0]) == ["docs", "late", "notes"]
     data.grow(app, 60)
-    assert [problem.split(":")[0] for problem in data.problems(app)] == ["FT.SEARCH current @name", "FT.DICTDUMP slang"]
+    assert [problem.split(":")[0] for problem in data.problems(app)] == ["FT.SEARCH current @name", "FT.DICTDUMP"]
 
 
 @pytest.mark.usefixtures("data")
@@ -421,7 +421,7 @@ def test_a_move_that_would_lose_rules_or_an_index_is_refused():
             run(
                 node, "TS.CREATE {a}1", "TS.CREATE {a}2", "TS.CREATERULE {a}1 {a}2 AGGREGATION sum 9", "FT.CREATE a SCHEMA t TEXT"
             )
-        with pytest.raises(CheckFailed, match=r"(?s)lacks the Search indexes a of.*lose their compaction rules"):
+        with pytest.raises(CheckFailed, match=r"(?s)lacks the Search indexes a, .*lose their compaction rules"):
             carry_out(access, propose(access, {owner: 0.0}))
         assert client.ts().info("{a}1").rules
 
