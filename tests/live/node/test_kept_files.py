@@ -71,7 +71,8 @@ def verdicts(outages: Outages) -> list[str]:
 
 def assert_silent(outages: Outages) -> None:
     assert set(verdicts(outages)) <= {"covered", "merged"}
-    assert "kept" not in outages.stack.script("status").ok().output
+    status = outages.stack.script("status").ok()
+    assert "kept" not in status.output, status.told()
 
 
 def fail_over_without(outages: Outages, commands: list[tuple]) -> str:
@@ -166,9 +167,11 @@ def test_crashes_and_restarts_that_lose_nothing_need_no_word(create, topology, e
     outages.kill(old)
     outages.start(old)
     settle(outages)
-    assert verdicts(outages) == ["covered"]
-    if b"another node took over" in outages.stack.container(old).logs():
-        # It started as primary during an ordinary failover, and logged the expiry as a delete. `status` warns of such deletes.
+    (folder,) = list_kept_files(outages.inventory, outages.data_nodes).folders
+    assert folder.verdict == "covered"
+    if folder.has_lost_deletes:
+        # It was still primary when the key expired, and logged that as a delete. `status` warns of such deletes.
+        assert folder.lacking_bytes < 200
         kept(outages.stack, "discard", "--accept-loss").ok()
 
     outages.write("second")
