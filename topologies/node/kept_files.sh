@@ -61,11 +61,11 @@ is_pin_current() {
     [ -n "$parts" ]
 }
 
-# True if the server's role, files or history may have changed since the last review.
+# True if the server's role, files or history may have changed since the last review began.
 has_changed_files() {
     local file
     for file in "$DATA/server.conf" "$DATA/nodes.conf" "$DATA/dump.rdb" "$DATA/appendonlydir" "$HISTORIES"; do
-        if [ -e "$file" ] && ! [ "$PINNED/note" -nt "$file" ]; then
+        if [ -e "$file" ] && ! [ "$PINNED/linked" -nt "$file" ]; then
             return 0
         fi
     done
@@ -251,6 +251,7 @@ link_files() {
     local part
     rm -rf "$PINNED.new" || return 1
     mkdir -p "$PINNED.new" "$HISTORIES" || return 1
+    true > "$PINNED.new/linked" || return 1 # for its time: the note is written later, when the files may have changed again
     if [ "$(last_append_only)" != no ] && [ -e "$DATA/$MANIFEST" ]; then
         mkdir "$PINNED.new/appendonlydir" || return 1
         ln "$DATA/$MANIFEST" "$PINNED.new/$MANIFEST" || return 1

@@ -104,6 +104,14 @@ def test_files_are_kept_unless_the_new_data_continues_them(run, info: str, title
     assert (tmp_path / "pinned/dump.rdb").samefile(tmp_path / "dump.rdb")
 
 
+@pytest.mark.parametrize(("meanwhile", "answer"), [(":", "same"), ("new_manifest", "changed")])
+def test_files_that_change_during_a_review_get_another(run, meanwhile: str, answer: str) -> None:
+    slow_server = f"ask() {{ {meanwhile}; sleep 0.05; printf '%s\\n' $INFO; }}"
+    long_ago = 'new_log 1; review_pin; touch -d @1000 "$DATA/appendonlydir" "$HISTORIES"'
+    script = f"{long_ago}; {slow_server}; review_pin; has_changed_files && echo changed || echo same"
+    assert run(script, AOF="yes") == answer
+
+
 @pytest.mark.parametrize(
     ("meanwhile", "is_kept"), [(":", False), ("save after", True), ('save restored; touch "$DATA/fenced"', False)]
 )
