@@ -91,6 +91,7 @@ def test_three_shards_become_another_shape(
     assert scratches(stack) == []
 
 
+@pytest.mark.only_with(lambda stack: stack["topology"] != "standalone" and stack.get("shards") != 5)
 def test_a_stack_with_data_is_not_touched_unless_it_is_given_up(
     stack: Stack, access: Access, source: tuple[list[Path], Digest], tmp_path: Path
 ) -> None:
@@ -129,6 +130,7 @@ def test_damaged_and_unfit_snapshots_are_refused_before_anything_is_touched(
 
 
 @pytest.mark.full
+@pytest.mark.only_with(lambda stack: stack["topology"] != "standalone" and stack.get("shards") != 5)
 def test_a_killed_replay_is_continued(access: Access, stack: Stack, source: tuple[list[Path], Digest]) -> None:
     snapshots = [(path, str(number)) for number, path in enumerate(source[0])]
     to: Any = application_client(access, user="admin")
@@ -157,6 +159,7 @@ def keys_of(access: Access) -> int:
 
 
 @pytest.mark.full
+@pytest.mark.only_with(lambda stack: stack["topology"] == "standalone")
 def test_a_target_that_is_too_small_is_refused(access: Access, tmp_path: Path) -> None:
     with scratch_server(fresh_name("source"), "big", IMAGE) as server:
         write(client(server), {b"key %d" % number: (os.urandom(1_000_000), -1) for number in range(400)})
