@@ -107,6 +107,12 @@ def _each(remedy: Remedy, *kinds: ProblemKind, first: str = "") -> Finder:
     return find
 
 
+def _strangers(facts: Facts, problems: Sequence[Problem]) -> Found:
+    for problem in _of_kind(problems, ProblemKind.FOREIGN):
+        if not any(facts.observation.of(name).refuses_login for name in problem.nodes):
+            yield problem, [Remedy.UP(facts.stack, first=FREE_PORT)]
+
+
 def _is_endpoint(name: str, facts: Facts) -> bool:
     return any(entry.name == name for entry in facts.inventory.endpoints)
 
@@ -359,7 +365,7 @@ def _agents(facts: Facts, _problems: Sequence[Problem]) -> Found:
 
 PRECEDENCE = (
     # These make a node look dead, and `up` fails until a person has removed them.
-    Rule(_each(Remedy.UP, ProblemKind.FOREIGN, first=FREE_PORT), OF_SERVERS, stops_up=True),
+    Rule(_strangers, OF_SERVERS, stops_up=True),
     Rule(_blocked, OF_SERVERS, stops_up=True),
     Rule(_full_disks, OF_SERVERS, stops_up=True),
     Rule(_missing_disks, OF_SERVERS, stops_up=True),
@@ -376,6 +382,7 @@ PRECEDENCE = (
     Rule(crash_causes.crash_loops),
     # Nodes and sites that cannot be reached. Roles, slots and links cannot be judged without them.
     Rule(_each(Remedy.UP, ProblemKind.CERTIFICATE), OF_SERVERS),
+    Rule(_each(Remedy.UP, ProblemKind.FOREIGN), OF_SERVERS),  # `up` restarts a node that refuses its login
     Rule(_silent_nodes, OF_SERVERS),
     Rule(_failing_searches),
     Rule(site_causes.broken_links, frozenset({ProblemKind.STANDBY_LINK})),

@@ -13,7 +13,7 @@ from topologies.errors import Busy, NotOurs, ToolkitError, UsageError
 from topologies.health.observing.parameters import NEVER_SECONDS, SYNC_DELAY
 from topologies.remedies import Advice, Message, Remedy, advised, by_hand
 from topologies.servers.closed_for_restore import CHECK, closed_for, is_copied_by_key, is_for_migration
-from topologies.servers.node_connections import IDENTITY_PARAMETER, Fleet, Link, identity_problem
+from topologies.servers.node_connections import IDENTITY_PARAMETER, Fleet, Link, LoginRefused, identity_problem
 from topologies.servers.replies import (
     NEVER_SYNCHRONISED,
     ClusterNode,
@@ -131,7 +131,8 @@ class NodeState:
     digest of its code. `closed_for`: the backup of an unfinished restore, which locks applications out. `forgets_at_stop`:
     persistence is off. `certificate`: the one it serves; None without TLS. `withholds_copies`: a cluster node that started
     without slots begins no full sync (topologies/node/blank_member.sh). `volume` is None unless `with_volumes` has read it.
-    `was_dropped`: the connection was accepted, and then ended. `timed_out`: it did not answer in time.
+    `was_dropped`: the connection was accepted, and then ended. `timed_out`: it did not answer in time. `refuses_login`: a
+    `foreign` server that rejects the stack's password, so it may also be the node itself, with changed users.
     """
 
     name: str
@@ -150,6 +151,7 @@ class NodeState:
     certificate: ServedCertificate | None = None
     withholds_copies: bool = False
     volume: "Volume | None" = None
+    refuses_login: bool = False
 
     @property
     def reachable(self) -> bool:
@@ -327,6 +329,7 @@ def _state(node: NodeEntry, answer: NodeState | ToolkitError) -> NodeState:
             foreign=isinstance(answer, NotOurs),
             was_dropped=isinstance(answer, Dropped),
             timed_out=isinstance(answer, TimedOut),
+            refuses_login=isinstance(answer, LoginRefused),
         )
     return answer
 

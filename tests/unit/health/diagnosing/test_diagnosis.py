@@ -31,6 +31,7 @@ from topologies.health.observing.facts import Facts, OtherSite
 from topologies.health.observing.obstacles import Obstacle
 from topologies.remedies import Remedy
 from topologies.repair.plan import plan_convergence
+from topologies.servers.node_connections import FREE_PORT
 
 REPLICATION, SENTINEL = inventory_of("replication"), inventory_of("sentinel")
 HOSTS = {name: {"docker": f"ssh://{name}", "address": f"192.0.2.{number}"} for number, name in enumerate("abc", start=1)}
@@ -65,6 +66,13 @@ def test_one_lost_node_is_one_cause_with_one_advice():
         "what helps: redis-topologies up --stack shop",
     ]
     assert len(list(cause_lines(found, with_symptoms=True))) == len(found.problems) + 1
+
+
+@pytest.mark.parametrize("refuses_login", [True, False])
+def test_only_a_stranger_must_be_stopped_before_up(refuses_login):
+    node = replace(silent("node-3"), foreign=True, refuses_login=refuses_login)
+    (cause,) = judged(SENTINEL, watched(SENTINEL) | {"node-3": node}).causes
+    assert cause.advice == (UP if refuses_login else Remedy.UP("shop", first=FREE_PORT),)
 
 
 def test_a_full_endpoint_hides_no_lost_replica():
