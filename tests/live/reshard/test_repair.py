@@ -129,7 +129,7 @@ def test_status_advises_a_plain_repair_only_for_slots_of_which_a_copy_is_left(st
         order(fleet, THREE, "CLUSTER", "ADDSLOTS", still_served)  # a blank node would be a lost shard, which a restore rebuilds
         order(fleet, THREE, "CLUSTER", "BUMPEPOCH")
         order(fleet, THREE, "CLUSTER", "MEET", first.address, first.port)
-    wait_until("unowned slots", lambda: "" if "gone with its data" in stack.script("status").text else "none", 60)
+    wait_until("unowned slots", lambda: "" if "gone with its data" in (said := stack.script("status").text) else said, 60)
 
     follow(Remedy.REPAIR, stack.script("status").failed(10), stack.env).failed(10).says(f"with {moved} key")
     status = stack.script("status").failed(10)
