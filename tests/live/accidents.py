@@ -38,7 +38,8 @@ class Subject:
         before = self.verdict()
         assert before["problems"], f"status says {before['verdict']}"
         self.type(before["problems"][0]["remedy"]).ok()
-        assert self.verdict()["reasons"] == []
+        after = self.verdict()
+        assert after["reasons"] == [], f"before: {before['problems']}\nafter: {after['problems']}"
 
     def node(self, role: str) -> str:
         """The first node that is `primary`, `replica` or `sentinel` at this moment."""
