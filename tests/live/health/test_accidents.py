@@ -58,7 +58,6 @@ TO_SERVERS: dict[str, Accident] = {
     "application-user-deleted": sends("primary", "ACL DELUSER app"),
     "admin-locked-out": sends("replica", "ACL SETUSER admin resetpass"),
     "primary-frozen": accidents.freezes_the_server,
-    "replica-promoted": sends("replica", "REPLICAOF NO ONE"),
     "primary-follows-nobody": sends("primary", "REPLICAOF 127.0.0.1 2"),
 }
 TO_SENTINEL: dict[str, Accident] = {
@@ -134,6 +133,16 @@ class TestReplication(OnOneStack):
             subject.follow_advice()
         assert subject.node("primary") == "node-1"
         assert all(node.info and node.info.persistence.aof_enabled for node in observe_stack(subject.access).nodes)
+
+    def test_a_promoted_replica_follows_again_and_its_files_can_be_merged(self, subject: Subject) -> None:
+        with keeping_its_data(subject):
+            subject.ask("replica", "REPLICAOF NO ONE")
+            (split,) = subject.verdict()["problems"]
+            subject.type(split["remedy"]).ok()
+            if left := subject.verdict()["problems"]:  # unless it followed again before it had noted its own history
+                assert [problem["kind"] for problem in left] == ["kept_files"]
+                subject.follow_advice()
+        assert subject.node("primary") == "node-1"
 
 
 class TestSentinel(OnOneStack):
