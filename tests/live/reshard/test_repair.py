@@ -128,6 +128,8 @@ def test_status_advises_a_plain_repair_only_for_slots_of_which_a_copy_is_left(st
         order(fleet, THREE, "CLUSTER", "RESET", "HARD")
         order(fleet, THREE, "CLUSTER", "ADDSLOTS", still_served)  # a blank node would be a lost shard, which a restore rebuilds
         order(fleet, THREE, "CLUSTER", "BUMPEPOCH")
+        for peer in (fleet.links[ONE], fleet.links[TWO]):  # else it hears of its former id, and becomes a replica of that
+            wait_until("noaddr", lambda peer=peer: "" if "noaddr" in (view := text(peer.ask("CLUSTER", "NODES"))) else view, 30)
         order(fleet, THREE, "CLUSTER", "MEET", first.address, first.port)
     wait_until("unowned slots", lambda: "" if "gone with its data" in (said := stack.script("status").text) else said, 60)
 
