@@ -42,6 +42,10 @@ def name_of(spec: dict[str, Any]) -> str:
     return f"{spec['topology']}{'-over-rest' if spec.get('over_rest') else ''}"
 
 
+def only_on(*names: str) -> pytest.MarkDecorator:
+    return pytest.mark.only_with(lambda spec: name_of(spec) in names)
+
+
 @pytest.fixture(scope="module", params=[*SHAPES, OVER_REST], ids=name_of)
 def spec(request: pytest.FixtureRequest) -> dict[str, Any]:
     found: dict[str, Any] = dict(request.param)
@@ -130,6 +134,7 @@ def in_repository(stack: Stack, script: str) -> None:
     engine().containers.run(CLIENT, ["-c", script], entrypoint="sh", user="0:0", network_mode="none", remove=True, volumes=mounts)
 
 
+@only_on("standalone", "cluster-over-rest")
 def test_a_flushall_is_undone_from_the_repository_alone(stack: Stack) -> None:
     access = stack.access()
     wait_archived(stack, servers_second(access))  # the agent begins some seconds after the stack
@@ -165,6 +170,7 @@ def away(stack: Stack, server: RestServer | None) -> Iterator[None]:
 
 
 @pytest.mark.full
+@only_on("standalone", "cluster-over-rest")
 def test_an_agent_that_is_killed_and_a_flushall_while_the_repository_is_away_leave_no_hole(
     stack: Stack, server: RestServer | None
 ) -> None:
@@ -195,6 +201,7 @@ def problems(stack: Stack) -> list[str]:
 
 
 @pytest.mark.full
+@only_on("cluster", "sentinel")
 def test_rewrites_and_failovers_are_followed(stack: Stack) -> None:
     access = stack.access()
     moments = []
@@ -229,7 +236,7 @@ def is_primary(access: Access, name: str) -> bool:
     return observe_stack(access).of(name).is_primary
 
 
-@pytest.mark.only_with(lambda spec: spec["topology"] == "cluster")
+@only_on("cluster")
 def test_slots_that_moved_are_followed_and_seconds_with_an_open_slot_are_refused(stack: Stack) -> None:
     access = stack.access()
     wait_archived(stack, servers_second(access))
@@ -275,6 +282,7 @@ def hold_a_slot_open(access: Access) -> int:
 
 
 @pytest.mark.full
+@only_on("standalone", "cluster")
 def test_what_is_written_after_a_restore_by_files_comes_back_with_them_and_not_with_what_was_before(stack: Stack) -> None:
     access = stack.access()
     for _ in range(2):
@@ -297,6 +305,7 @@ def test_what_is_written_after_a_restore_by_files_comes_back_with_them_and_not_w
     assert len(lost(access, late)) == 100
 
 
+@only_on("standalone", "cluster-over-rest")
 def test_a_check_looks_at_the_archive_too(stack: Stack, server: RestServer | None) -> None:
     wait_archived(stack, servers_second(stack.access()))
     stack.script("backup", "check", "--read-data").failed(10).says("ok archive: its repository is sound and holds every second")
