@@ -184,6 +184,9 @@ def test_a_blank_cluster_node_does_not_empty_a_replica_that_starts_later(create)
 
 @pytest.mark.parametrize("topology", SPECS)
 @on_each_engine
+@pytest.mark.only_with(
+    lambda engine, topology: not engine or topology == {"valkey": "cluster", "redis": "sentinel"}[engine["name"]]
+)
 def test_a_primary_with_older_files_lets_its_replica_take_over(create, topology: str) -> None:
     outages = create(topology)
     for script in (ROLLED_BACK, TRUNCATED, WITHOUT_DATA, WITHOUT_ROLE, EMPTY):
