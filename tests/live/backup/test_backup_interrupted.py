@@ -13,12 +13,13 @@ import redis
 from tests.live.backup.test_backup import jobs, listed, made
 from tests.live.contents import contents
 from tests.live.faults import kill_servers
-from tests.live.harness import ROOT, Result, Stack, run, throw_away_stack
+from tests.live.harness import ROOT, Result, Stack, engine, run, throw_away_stack
 from tests.live.ledger import fill, lost
 from tests.live.rest import rest_server
 from tests.waiting import wait_until
 from topologies.backup.restore.exchange_files import NEW_FILES
 from topologies.errors import ExitCode, ToolkitError
+from topologies.plan.nodes import CLIENT_IMAGE
 from topologies.servers.application_client import application_client
 from topologies.servers.node_connections import Fleet, node_client
 from topologies.servers.replies import info_fields, text
@@ -288,7 +289,7 @@ class TestRepositoryGoesAway:
                     stack.wait_healthy(stack.access(), 30)
                     process = fetching(stack)
                     with server.down():
-                        print(f"{staged_bytes(stack)} bytes had come")
+                        assert 0 < staged_bytes(stack) < LARGE_VALUES << 20
                         assert process.poll() is None
                 said = process.communicate(timeout=240)[0].decode()
                 assert process.returncode == ExitCode.OK, said
@@ -306,5 +307,9 @@ def fetching(stack: Stack) -> "subprocess.Popen[bytes]":
 
 def staged_bytes(stack: Stack) -> int:
     """How much of a file has come that a restore writes beside the old ones of the first node."""
-    told: Any = stack.container("node-1").exec_run(["sh", "-c", f"du -sb /data/{NEW_FILES} 2>/dev/null || echo 0"]).output
+    script = f"du -sb /data/{NEW_FILES} 2>/dev/null || echo 0"
+    mounts = {f"redis-{stack.name}-node-1-data": {"bind": "/data", "mode": "ro"}}
+    told: Any = engine().containers.run(  # the node's user cannot read the file before it is complete
+        CLIENT_IMAGE, ["-c", script], entrypoint="sh", user="0:0", network_mode="none", remove=True, volumes=mounts
+    )
     return int(told.split()[0])
