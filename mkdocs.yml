@@ -97,6 +97,7 @@ nav:
   - For contributors:
       - Contributing: contributing.md
       - Architecture: architecture.md
+      - Randomized fault testing: explore.md
       - Redis behaviour: redis-behaviour.md
       - Design decisions:
           - decisions/README.md
