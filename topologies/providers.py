@@ -16,7 +16,7 @@ from pulumi.dynamic import CheckFailure, CheckResult, CreateResult, DiffResult, 
 
 from topologies.errors import CheckFailed, InvalidInput
 from topologies.remedies import Message
-from topologies.stack.consent import has_consent
+from topologies.stack.consent import has_consent, with_consent
 from topologies.stack.other_state import of_former_name
 from topologies.stack.pulumi_cli.failure_log import record
 from topologies.stack.pulumi_cli.provider_errors import use_plain_errors
@@ -389,7 +389,7 @@ def change_of(olds: dict[str, Any], news: dict[str, Any]) -> "Change":
     return Change(
         leaving=tuple(NodeEntry.model_validate(entry) for entry in standing.get("leaving", ())),
         rebalance=any(count not in (None, _shards(news)) for count in (standing.get("shards"), _shards(olds))),
-        accept_loss=bool(_with_consent(news["inventory"])["spec"].get("change", {}).get("accept_loss")),
+        accept_loss=bool(with_consent(news["inventory"])["spec"].get("change", {}).get("accept_loss")),
         is_other_trust=_trusted_by_sentinels(olds) not in ("", news["inventory"].get("ca", "")),
         was_up=bool(olds or standing.get("was_down")),
     )
@@ -467,16 +467,8 @@ def _surge(props: dict[str, Any]) -> "Surge | None":
 def _access(props: dict[str, Any]) -> "Access":
     from topologies.stack.inventory import Access, Credentials, Inventory  # noqa: PLC0415
 
-    inventory = Inventory.model_validate(_with_consent(props["inventory"]))
+    inventory = Inventory.model_validate(with_consent(props["inventory"]))
     return Access(inventory=inventory, credentials=Credentials.of(props["credentials"]))
-
-
-def _with_consent(inventory: dict[str, Any]) -> dict[str, Any]:
-    """The inventory with `change.accept_loss` set, if the user has run `up --accept-loss`. The state keeps it without."""
-    if not has_consent(inventory["stack"]):
-        return inventory
-    spec = inventory["spec"]
-    return {**inventory, "spec": {**spec, "change": {**spec.get("change", {}), "accept_loss": True}}}
 
 
 def _hand_back(olds: dict[str, Any], news: dict[str, Any], report: "Report") -> None:

@@ -16,6 +16,7 @@ from topologies.provision.preflight import change_preview
 from topologies.provision.preflight.change_preview import ChangePreview, moves_slots, preview_nodes
 from topologies.provision.preflight.existing_nodes import ShapeChange, shape_change
 from topologies.servers.node_connections import endpoint
+from topologies.stack import consent
 from topologies.stack.inventory import Access
 
 
@@ -111,6 +112,21 @@ def test_servers_are_asked_where_they_are_with_the_certificates_that_they_trust(
     (access,) = asked
     assert (access.credentials.password("admin"), access.inventory.ca) == ("secret", "certificates")
     assert {endpoint(node) for node in access.inventory.nodes} == {("10.0.0.3", 7000)}
+
+
+@pytest.mark.parametrize("has_agreed", [False, True])
+def test_the_only_copy_is_replaced_with_the_consent_of_one_update(has_agreed, monkeypatch):
+    plan = plan_of(topology="standalone", persistence={"policy": "none"})
+    inventory = inventory_of("standalone")
+    node = replicated(inventory)["node-1"]
+    in_memory = replace(node, info=replace(node.info, keys=5), forgets_at_stop=True)
+    monkeypatch.setenv(consent.VARIABLE, plan.stack if has_agreed else "another")
+    monkeypatch.setattr(change_preview, "read_file", lambda *_: "secret")
+    monkeypatch.setattr(change_preview, "Fleet", lambda _: nullcontext())
+    monkeypatch.setattr(change_preview, "observe_fleet", lambda *_: observed(inventory, {"node-1": in_memory}))
+    state = engine_with(plan, containers=standing(plan), volumes=(FoundVolume(plan.config_volume, {}),))
+    refusal = change_preview.data_refusal(None, state, plan, [plan.nodes[0].container])
+    assert refusal is None if has_agreed else "would lose its 5 keys" in refusal.text
 
 
 @pytest.mark.parametrize(("last_shards", "blocking"), [(3, ["node-1-1", "node-1-2"]), (4, [])], ids=["unfinished", "new"])

@@ -33,7 +33,7 @@ from topologies.provision.preflight.existing_nodes import ShapeChange, own_conta
 from topologies.remedies import Message, Remedy, advised
 from topologies.servers.capacity import consent_to_evict
 from topologies.servers.node_connections import Fleet
-from topologies.stack.consent import has_consent
+from topologies.stack.consent import has_consent, with_consent
 from topologies.stack.inventory import Access, Credentials, Inventory, NodeEntry
 from topologies.util.byte_sizes import format_bytes
 
@@ -179,7 +179,7 @@ def moves_slots(plan: Plan, change: ShapeChange, observation: Observation) -> bo
 
 
 def _declared(plan: Plan) -> Inventory:
-    return Inventory.model_validate(outputs.inventory(plan, "", ""))
+    return Inventory.model_validate(with_consent(outputs.inventory(plan, "", "")))
 
 
 def _data_nodes(change: ShapeChange) -> list[NodeEntry]:
