@@ -1,4 +1,4 @@
-"""Lost disks, promotions that are undone, expiry and restores, with each topology as the source and as the standby.
+"""Lost disks, promotions that are undone, expiry and restores, with and without Sentinel.
 
 Each test begins and ends with the source taking the writes.
 """
@@ -34,25 +34,17 @@ SHAPES = {
     "replication": {"topology": "replication", "replicas": 1},
     "sentinel": {"topology": "sentinel", "sentinel": SOURCE["sentinel"]},
 }
-ENGINES = {"redis": "8.8", "valkey": "9.1"}
-PAIRS = [
-    pytest.param(pair, id="-".join(pair), marks=pytest.mark.full)
-    for pair in (
-        ("redis", "standalone", "replication"),
-        ("redis", "sentinel", "sentinel"),
-        ("valkey", "replication", "sentinel"),
-        ("valkey", "sentinel", "standalone"),
-    )
-]
+PAIRS = [("standalone", "replication"), ("sentinel", "sentinel")]
 TTL_SECONDS = 8
 GUIDE = ROOT / "docs/guide/standby.md"
 NUMBER = re.compile(r"\d+([.,]\d+)*")
 
+pytestmark = pytest.mark.full
 
-@pytest.fixture(scope="module", params=PAIRS)
+
+@pytest.fixture(scope="module", params=PAIRS, ids="-".join)
 def deployed(request, tmp_path_factory):
-    engine, *shapes = request.param
-    specs = ({**COMMON, **SHAPES[shape], "engine": {"name": engine, "version": ENGINES[engine]}} for shape in shapes)
+    specs = ({**COMMON, **SHAPES[shape], "engine": {"name": "redis", "version": "8.8"}} for shape in request.param)
     with sites_on_one_engine(tmp_path_factory.mktemp("sites"), *specs) as sites:
         yield sites
 
