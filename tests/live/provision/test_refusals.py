@@ -37,7 +37,7 @@ def test_the_consent_to_lose_data_lasts_for_one_update(stack, access):
     fill(access, "given-up", 10)
     stack.script("up", "--set", "limits.processes=998", "--accept-loss").ok().says("replacing node-1")
     fill(access, "kept", 10)
-    stack.script("up", "--set", "limits.processes=997").failed(ExitCode.MISSED).says(f"up --stack {stack.name} --accept-loss`")
+    stack.script("up", "--set", "limits.processes=997").failed(ExitCode.INVALID).says(f"up --stack {stack.name} --accept-loss`")
 
 
 @pytest.mark.full
