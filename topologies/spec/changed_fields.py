@@ -20,7 +20,7 @@ class ChangedField:
 
 def changed_fields(deployed: Spec, declared: Spec) -> list[ChangedField]:
     """A field of the engine that `declared` leaves open keeps its value. Secrets are masked, so their changes do not show."""
-    before, after = dict(_values(deployed)), dict(_values(declared))
+    before, after = dict(_values(_with_counts(deployed))), dict(_values(_with_counts(declared)))
     changes: list[ChangedField] = []
     for path in {**after, **before}:
         old, new = before.get(path, "unset"), after.get(path, "unset")
@@ -29,6 +29,12 @@ def changed_fields(deployed: Spec, declared: Spec) -> list[ChangedField]:
         if not any(path.startswith(f"{section.path}.") for section in changes):  # a new section is one change
             changes.append(ChangedField(path, old, new))
     return changes
+
+
+def _with_counts(spec: Spec) -> Spec:
+    """The spec with the numbers of shards and replicas that it leaves to its topology."""
+    shards = spec.shard_count if spec.topology == "cluster" else None
+    return spec.model_copy(update={"shards": shards, "replicas": spec.replica_count})
 
 
 def _keeps_engine(path: str, deployed: Spec, declared: Spec) -> bool:

@@ -32,6 +32,12 @@ def test_a_change_has_its_path_and_both_values(after, expected):
     assert changes({}, after) == expected
 
 
+def test_a_number_of_nodes_that_the_spec_leaves_open_is_its_default():
+    cluster = {"topology": "cluster"}
+    assert changes(cluster | {"shards": 4}, cluster) == [("shards", "4", "3")]
+    assert changes(cluster, cluster | {"shards": 3, "replicas": 2}) == [("replicas", "1", "2")]
+
+
 def test_a_count_is_not_written_as_a_size():
     assert changes({"limits": {"files": 16384}}, {"limits": {"files": 32768}}) == [("limits.files", "16384", "32768")]
 
