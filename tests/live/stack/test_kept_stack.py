@@ -39,7 +39,8 @@ def up_at_terminal(stack: Stack, answer: str) -> tuple[int, str]:
     ours, theirs = pty.openpty()
     os.write(ours, f"{answer}\n".encode())
     command = [sys.executable, "scripts/up.py", "--stack", stack.name]
-    done = subprocess.run(command, cwd=ROOT, env=stack.env, stdin=theirs, stdout=theirs, timeout=COMMAND_SECONDS, check=False)
+    terminal = dict.fromkeys(("stdin", "stdout", "stderr"), theirs)
+    done = subprocess.run(command, cwd=ROOT, env=stack.env, timeout=COMMAND_SECONDS, check=False, **terminal)
     shown = os.read(ours, 65536).decode()
     os.close(ours)
     os.close(theirs)
