@@ -13,7 +13,6 @@ A cluster forms in 0.2 to 0.4 s, where `redis-cli --cluster create` takes 2 to 3
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from functools import cached_property
-from ipaddress import IPv4Address, IPv4Network
 
 from topologies.errors import CheckFailed, NotOurs
 from topologies.health.diagnosing.cluster_problems import can_elect, line_problem, view_differences
@@ -237,9 +236,12 @@ def _refuse_other_clusters(members: _Members) -> None:
 
 
 def _live_strangers(members: _Members, overdue: Overdue) -> list[Wait]:
-    """Waits for nodes that left the stack to be noticed as gone; raises NotOurs for another cluster's nodes."""
+    """Waits for unknown nodes to be noticed as gone; raises NotOurs for those that stay, which are another cluster's.
+
+    Neither address nor link tells them apart: a stack may have moved to another subnet, and a link that is still being opened
+    counts as connected.
+    """
     own = {entry.address for entry in members.entries.values()}
-    subnet = IPv4Network(members.inventory.network.subnet)
     waits = []
     for node_id, lines in members.former_nodes.items():
         live = next((n for n in lines if n.connected and not n.is_failing and n.address not in own), None)
@@ -249,7 +251,7 @@ def _live_strangers(members: _Members, overdue: Overdue) -> list[Wait]:
         wait = Wait(
             f"stranger {node_id}", f"{where}, which left the stack, to be noticed as gone", _failover_seconds(members.inventory)
         )
-        if IPv4Address(live.address) in subnet and wait.key not in overdue:
+        if wait.key not in overdue:
             waits.append(wait)
             continue
         stack = members.inventory.stack

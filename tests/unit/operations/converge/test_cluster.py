@@ -420,12 +420,20 @@ def test_a_replica_that_left_the_stack_is_forgotten_once_it_is_seen_as_gone() ->
 # Other clusters
 
 
-def test_a_live_node_of_another_cluster_is_refused_at_once() -> None:
+def test_a_live_node_of_another_cluster_is_refused_when_it_stays() -> None:
     stranger = ClusterNode("e" * 40, "10.9.9.9", 6379, frozenset({"master"}), None, 1, True, ())
     states = formed(CLUSTER)
     states["node-1-1"] = also_knowing(states["node-1-1"], stranger)
+    assert step(states).actions == ()
     with pytest.raises(NotOurs, match=r"not its own: eeeeeeee at 10\.9\.9\.9:6379"):
-        step(states)
+        step(states, overdue=frozenset({f"stranger {stranger.node_id}"}))
+
+
+def test_a_node_that_starts_late_in_a_new_subnet_is_no_stranger():
+    late = identifier("node-1-2")
+    states = {name: with_line(state, late, address="10.9.9.60") for name, state in formed(CLUSTER).items()}
+    decided = step(states | {"node-1-2": silent("node-1-2")})
+    assert decided.waits and not decided.actions
 
 
 def test_a_node_with_another_clusters_state_is_never_met() -> None:
