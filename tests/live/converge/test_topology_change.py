@@ -111,4 +111,6 @@ def test_a_standalone_node_becomes_replication_then_sentinel_and_comes_back(make
     for part in (ledger, first.ledger, second.ledger, third.ledger):
         assert lost(access, part) == []
     assert is_empty(stack, "node-3")
+    stack.up().ok()  # a known bug: Pulumi records the lower memory limit of a standalone node one update late
+    assert data_containers(stack) == before
     stack.preview("--expect-no-changes").ok()
