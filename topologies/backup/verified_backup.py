@@ -1,4 +1,4 @@
-"""Makes a backup and computes its digest, with as much as possible at the same time.
+"""Makes a backup and computes its digest.
 
 Scratch servers load copies of the snapshots, while the job stores the manifest and reads the snapshots back from the repository.
 Equal checksums show that the repository holds the bytes that the servers have loaded.

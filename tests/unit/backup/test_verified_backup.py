@@ -72,20 +72,23 @@ def test_a_stored_snapshot_with_other_bytes_marks_the_new_backup_as_damaged():
 def parts(monkeypatch):
     """The job and the scratch servers. A job with copies ends only once a server loads, so the two must overlap."""
     found = SimpleNamespace(has_room=True, job_error=None, load_error=None, noted=[], fetched=[])
-    is_loading = threading.Event()
+    is_loading, is_read = threading.Event(), threading.Event()
 
     def run_job(*_, on_copied, **__):
         if found.has_room:
             on_copied(WHOLE)
             assert is_loading.wait(60)
+            assert not is_read.wait(0.05), "reading beside the job leaves no CPU to clients"
         if found.job_error:
             raise found.job_error
         return WHOLE
 
-    def load(snapshot, _image, _owner, boundaries, *_):
+    def load(snapshot, _image, _owner, boundaries, watch, _say):
         is_loading.set()
         if found.load_error:
             raise found.load_error
+        watch(0)
+        is_read.set()
         return digest(1, int(snapshot.name), boundaries)
 
     def extracted(backups, manifest, shards, report):

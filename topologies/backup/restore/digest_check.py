@@ -34,7 +34,11 @@ from topologies.util.progress import Report
 
 
 class ShardDigests:
-    """Reads the digests of a backup's snapshots in the background, on half of the CPUs. `close` ends what is not done."""
+    """Reads the digests of a backup's snapshots, on half of the CPUs. `close` ends what is not done.
+
+    Servers load from `begin` on, but are read only from `wait` on. Beside a backup job, the reading would take all CPUs,
+    and clients would wait for their turn.
+    """
 
     def __init__(self, manifest: Manifest, engine: TemporaryEngine, stack: str, report: Report) -> None:
         now_ms = time.time_ns() // 1_000_000
@@ -42,6 +46,7 @@ class ShardDigests:
         self._engine = engine
         self._stack = stack
         self._report = report
+        self._may_read = threading.Event()
         self._stopping = threading.Event()
         self._pool = ThreadPoolExecutor(max(1, (os.cpu_count() or 1) // 2), "digest", initializer=yield_to_servers)
         self._readings: dict[str, Future[Digest]] = {}
@@ -52,6 +57,7 @@ class ShardDigests:
 
     def wait(self) -> dict[str, Digest]:
         """The digests of all shards that were begun, by their number. The first failure, or an interrupt, ends the others."""
+        self._may_read.set()
         try:
             for reading in as_completed(self._readings.values()):
                 reading.result()
@@ -62,12 +68,17 @@ class ShardDigests:
 
     def close(self) -> None:
         self._stopping.set()
+        self._may_read.set()
         self._pool.shutdown()
 
     def _read(self, content: FilesOnVolume) -> Digest:
         self._go_on(None)
         self._report(f"shard {content.name}: loading it into a scratch server and reading its digest")
-        return digest_snapshot(content, self._engine, self._stack, self._boundaries, self._go_on, self._go_on)
+        return digest_snapshot(content, self._engine, self._stack, self._boundaries, self._await_turn, self._go_on)
+
+    def _await_turn(self, progress: object) -> None:
+        self._may_read.wait()
+        self._go_on(progress)
 
     def _go_on(self, _progress: object) -> None:
         if self._stopping.is_set():
