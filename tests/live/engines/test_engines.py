@@ -11,6 +11,11 @@ LIVES = (
     ("cluster", "valkey", "8.1"),
     ("replication", "valkey", "9.1"),
 )
+SAME_ON_EVERY_ENGINE = (
+    "test_a_container_removed_by_hand_is_made_again_with_its_data",
+    "test_destroy_leaves_nothing_when_the_spec_says_delete",
+)
+"""Their subject is Docker and Pulumi, so only tests/live/provision runs them."""
 
 
 def _life(topology: str, engine: str, version: str) -> type[Lifecycle]:
@@ -23,6 +28,7 @@ def _life(topology: str, engine: str, version: str) -> type[Lifecycle]:
         "pytestmark": [pytest.mark.full],
         "__module__": __name__,
         "__doc__": f"The life of a {topology} on {engine} {version}.",
+        **dict.fromkeys(SAME_ON_EVERY_ENGINE),
     }
     return type(name, (Lifecycle,), attributes)
 
