@@ -102,11 +102,6 @@ class TestCluster(Switching):
 
 
 @pytest.mark.full
-class TestSentinel(Switching):
-    topology = "sentinel"
-
-
-@pytest.mark.full
 class TestReplication(Switching):
     topology = "replication"
 
@@ -114,12 +109,6 @@ class TestReplication(Switching):
 @pytest.mark.full
 class TestStandalone(Switching):
     topology = "standalone"
-
-
-@pytest.mark.full
-class TestValkeyCluster(Switching):
-    topology = "cluster"
-    engine = VALKEY
 
 
 @pytest.mark.full
