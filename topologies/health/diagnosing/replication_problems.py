@@ -181,7 +181,7 @@ def sentinel_view_problems(name: str, view: SentinelView, inventory: Inventory, 
                 f" and {len(seen) - alive} dead" if len(seen) > alive else ""
             )
     if view.quorum_problem:
-        yield f"{name} reaches too few sentinels for a failover"
+        yield f"{name} cannot reach the quorum for a failover"
     if stale_voters(view, inventory):
         yield f"{name} still counts votes from an earlier outage, and could start a failover without the quorum"
 
