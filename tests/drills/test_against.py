@@ -186,9 +186,9 @@ def test_a_script_that_runs_too_long_stops_writing(site, tmp_path, monkeypatch):
     monkeypatch.setattr("topologies.drills.external.target.MOST_WRITES", 400)
     redis = open_redis(server.ip)
     with pytest.raises(ToolkitError), redis.under_load(report=tmp_path, rate=100, clients=2, timeout_seconds=3) as drill:
-        server.wait_for("redis-cli info commandstats", "cmdstat_xadd:calls=401,")  # one is the trial
+        server.wait_for("redis-cli info commandstats", "cmdstat_xadd:calls=402,")  # the trial writes once for each client
     assert drill.report.result == "broken"
-    assert "cmdstat_xadd:calls=401," in server.run("redis-cli info commandstats")
+    assert "cmdstat_xadd:calls=402," in server.run("redis-cli info commandstats")
     assert server.run("redis-cli dbsize") == "0"
 
 
