@@ -12,6 +12,7 @@ from pathlib import Path
 
 from topologies.errors import Unreachable
 from topologies.stack.pulumi_cli.backend import FILE_SCHEME, backend_folder
+from topologies.util.drafts import draft_of
 
 OWNER_LENGTH = 12
 THROWAWAY_OWNER = "throwaway"
@@ -60,7 +61,7 @@ def write_once(file: Path, text: str) -> None:
     if file.exists():
         return
     file.parent.mkdir(mode=0o700, exist_ok=True)
-    draft = file.with_name(f"{file.name}.{os.getpid()}")
+    draft = draft_of(file)
     draft.touch(mode=0o600)
     draft.write_text(text)
     with contextlib.suppress(FileExistsError):

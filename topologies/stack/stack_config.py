@@ -6,7 +6,6 @@ committed template. `deployed_settings.py` keeps it in step with the stack.
 
 import hashlib
 import json
-import os
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
@@ -17,6 +16,7 @@ import yaml
 from topologies.errors import InvalidInput
 from topologies.remedies import Remedy, advised
 from topologies.spec.stack_name import STACK_NAME
+from topologies.util.drafts import draft_of
 
 PROJECT = "redis-topologies"
 TEMPLATES = Path("configs/stacks")
@@ -118,7 +118,7 @@ class StackConfig:
         return self.file.read_text(encoding="utf-8", errors="replace").splitlines() if self.file.exists() else []
 
     def _write(self, text: str) -> None:
-        draft = self.file.with_name(f".{self.file.name}.{os.getpid()}")
+        draft = draft_of(self.file)
         draft.write_text(text, encoding="utf-8")
         draft.replace(self.file)
 

@@ -4,7 +4,7 @@ Files for other topologies are not collected. A test with a `node`, `data_node` 
 The name of a test is public: `verify --json` prints it as the name of the check.
 """
 
-import os
+import uuid
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
@@ -182,7 +182,8 @@ def client(access: Access, subjects: dict[str, Subject], engines: dict[str, dock
 @pytest.fixture
 def keys(client: TopologyClient) -> Iterator[list[str]]:
     """Names of 64 keys. They are removed after the test, and so are those that it adds to the list."""
-    names = [f"{KEY_PREFIX}{os.getpid()}:{number}" for number in range(64)]
+    own = uuid.uuid4().hex
+    names = [f"{KEY_PREFIX}{own}:{number}" for number in range(64)]
     yield names
     for name in names:
         client.delete(name)

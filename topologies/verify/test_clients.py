@@ -4,9 +4,9 @@ What the stack output `connection` promises, tried as an application would: from
 the engine's own client in a container of the same image.
 """
 
-import os
 import shlex
 import subprocess
+import uuid
 from collections.abc import Callable, Iterator
 from typing import Any, cast
 
@@ -34,7 +34,7 @@ SECONDS = 30
 @pytest.fixture
 def key(client: Any) -> Iterator[str]:
     """One key of this test's own, removed afterwards."""
-    name = f"verify:{os.getpid()}:client"
+    name = f"verify:{uuid.uuid4().hex}:client"
     yield name
     client.delete(name)
 

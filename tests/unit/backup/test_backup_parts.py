@@ -225,6 +225,16 @@ def test_names_of_backups_sort_by_time() -> None:
     assert make_id(1.5) < make_id(1.6) < make_id(86400)
 
 
+def test_two_jobs_with_one_process_id_write_the_same_file_at_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def let_the_other_job_write(_descriptor: int) -> None:
+        monkeypatch.undo()
+        BackupHome(tmp_path).write("note", "the other job's")
+
+    monkeypatch.setattr("os.fsync", let_the_other_job_write)
+    BackupHome(tmp_path).write("note", "the last")
+    assert {file.name: file.read_text() for file in tmp_path.iterdir()} == {"note": "the last"}
+
+
 def test_names_sort_in_the_order_of_making_also_when_the_clock_goes_back(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     home, clock = BackupHome(tmp_path), iter((86400.0, 3600.0, 3600.0, 90000.0))
     monkeypatch.setattr("topologies.backup.repository.home.time.time", lambda: next(clock))

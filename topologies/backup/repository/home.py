@@ -14,6 +14,7 @@ from topologies.backup.docker_objects import HOME
 from topologies.backup.repository.manifest import make_id
 from topologies.backup.repository.restic import SSH_KEY, SSH_KNOWN_HOSTS
 from topologies.errors import Busy, InvalidInput, ToolkitError
+from topologies.util.drafts import draft_of
 from topologies.util.file_locks import try_lock
 from topologies.util.waiting import Deadline
 
@@ -144,7 +145,7 @@ class BackupHome:
         """Write a file for its owner alone, completely or not at all."""
         target = self.folder / name
         target.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-        draft = target.with_name(f".{target.name}.{os.getpid()}")
+        draft = draft_of(target)
         draft.touch(mode=0o600)
         with draft.open("w") as file:
             file.write(text)
