@@ -115,13 +115,14 @@ def test_a_full_repository_is_named_and_no_backup_is_listed(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
 ) -> None:
     with throw_away_stack("full", SPEC, tmp_path_factory.mktemp("full"), request.config) as stack:
-        options = {"type": "tmpfs", "device": "tmpfs", "o": f"size={ROOM}"}
+        # restic writes two packs of 16 MB at a time, and removes both if one fails. So the first two must fit.
+        options = {"type": "tmpfs", "device": "tmpfs", "o": "size=40m"}
         engine().volumes.create(repository_volume(stack.name), driver="local", driver_opts=options)
         stack.up().ok()
         access = stack.access()
         client: Any = application_client(access, user="admin")
         for number in range(40):
-            client.set(f"noise:{number}", os.urandom(1 << 19))
+            client.set(f"noise:{number}", os.urandom(1 << 21))
         before = client.dbsize()
         with kept_mounted(repository_volume(stack.name)) as holder:
             refusal = stack.script("backup", "create").failed(69).says("is full")
