@@ -95,8 +95,8 @@ def test_planted_problems_are_found(stack: Stack) -> None:
             fields = {f"field{position}": position for position in range(12)}
             batch.hset(f"article:{number}", mapping={**fields, "title": "t" * 100})
         batch.execute()
-    planted, found = {"large-key", "slow-command", "hot-key", "no-expiry", "encoding"}, dict[str, Any]()
-    with used(stack, *[("GET", "config:flags")] * 8, ("SMEMBERS", "tags")):
+    planted, found = {"large-key", "slow-command", "no-expiry", "encoding"}, dict[str, Any]()
+    with used(stack, ("SMEMBERS", "tags")):
         for _ in range(3):  # `advise` throttles itself, so one run samples few keys on a busy machine
             found |= advice(stack, 30)
             if found.keys() >= planted:
@@ -104,6 +104,7 @@ def test_planted_problems_are_found(stack: Stack) -> None:
     assert found.keys() >= planted
     assert "cart:everything" in found["large-key"]["headline"]
     assert "SMEMBERS" in found["slow-command"]["headline"]
-    assert "config:flags" in found["hot-key"]["headline"]
     assert "cache:product:*" in found["no-expiry"]["headline"]
     assert found["encoding"]["spec"] == {"parameters.hash-max-listpack-value": "128"}
+    with used(stack, *[("GET", "config:flags")] * 8):  # by itself: HOTKEYS ranks keys by time, so the slow command would win
+        assert "config:flags" in advice(stack, 30)["hot-key"]["headline"]
