@@ -34,13 +34,14 @@ PROMISED = {
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     if "name" in metafunc.fixturenames:
         drills = catalogue()
-        metafunc.parametrize("name", [name for name in NAMES if metafunc.cls.topology in drills[name].topologies])
+        metafunc.parametrize("name", [name for name in metafunc.cls.names if metafunc.cls.topology in drills[name].topologies])
 
 
 class DataLoss:
-    """Subclassed for each topology."""
+    """Subclassed for each topology, with a share of the drills. test_catalogue.py runs all of them on a cluster."""
 
     topology: ClassVar[Topology]
+    names: ClassVar[tuple[str, ...]]
     remote: ClassVar[bool] = False
 
     @pytest.fixture(scope="class")
@@ -68,7 +69,8 @@ class DataLoss:
         stages = [mark["stage"] for mark in journal.repetitions[0].drawing["marks"] if mark["what"] == "fault"]
         assert stages[:2] == ["cut", "inject"]
 
-    @pytest.mark.full
+
+class WithApplications:
     def test_careful_uses_hold_while_everything_is_lost_and_restored(self, stack: Stack, tmp_path: Path) -> None:
         result = run_drill(stack, "lose-everything", tmp_path, "--workload", "all", seconds=1200)  # a busy machine: four tries
         found = {use.name: use for use, _ in worst_workload_results(journal_of(result, tmp_path).repetitions)}
@@ -78,21 +80,25 @@ class DataLoss:
 
 class TestStandalone(DataLoss):
     topology = "standalone"
+    names = ("corrupt-backup",)
 
 
 @pytest.mark.full
 class TestReplication(DataLoss):
     topology = "replication"
+    names = ("lose-one-shard",)
 
 
 @pytest.mark.full
-class TestSentinel(DataLoss):
+class TestSentinel(DataLoss, WithApplications):
     topology = "sentinel"
+    names = ("point-in-time",)
 
 
 @pytest.mark.full
-class TestCluster(DataLoss):
+class TestCluster(DataLoss, WithApplications):
     topology = "cluster"
+    names = ("lose-everything",)
 
     def test_slots_that_a_restore_shares_out_anew_are_no_split_brain(self, stack: Stack, tmp_path: Path) -> None:
         stack.script("reshard", "--weights", "1=2").ok()
@@ -103,6 +109,7 @@ class TestCluster(DataLoss):
 
 class OverRest:
     remote = True
+    names = NAMES
     # Not collected: where a backup comes from makes no difference to applications.
     test_careful_uses_hold_while_everything_is_lost_and_restored = None
 
