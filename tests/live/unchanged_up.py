@@ -65,7 +65,8 @@ def docker_objects(stack):
 
 def assert_up_replaces_nothing(stack):
     before = docker_objects(stack)
-    stack.up("--expect-no-changes", "--diff").ok()
+    unchanged = ("--expect-no-changes", "--diff", "--suppress-outputs")  # the long inventory would hide the difference
+    stack.up(*unchanged).ok()
     stack.pulumi("refresh", "--yes", "--skip-preview", "--stack", stack.name).ok()
-    stack.up("--expect-no-changes", "--diff").ok()
+    stack.up(*unchanged).ok()
     assert docker_objects(stack) == before

@@ -342,7 +342,7 @@ class ReplicationArgs(TypedDict, total=False):
     maxmemory, so more than half of that is refused, and more than a quarter gives a warning. A node without replicas uses at
     most 1 MB; default: `64mb`, or a quarter of a maxmemory below `256mb`"""
     replica_buffer: int | str
-    """unsent data at which a slow replica is disconnected; 0 would mean no limit, and is refused"""
+    """unsent data at which a slow replica is disconnected; less than 128kb is refused"""
     min_replicas_to_write: int
     """a primary with fewer live replicas refuses writes. If it equals `replicas`, writes stop whenever one is away; default:
     `0`, or 1 under Sentinel with 2 or more replicas"""

@@ -337,6 +337,12 @@ REFUSED: list[tuple[str, dict[str, Any], dict[str, Any], str]] = [
     (
         "replication",
         {"replication": {"replica_buffer": "64mb"}},
+        {"replication": {"replica_buffer": 256}},
+        "replication.replica_buffer is 256, so even an idle replica is disconnected again and again; use 64mb or more",
+    ),
+    (
+        "replication",
+        {"replication": {"replica_buffer": "64mb"}},
         {"replication": {"replica_buffer": 0}},
         "replication.replica_buffer is 0, which to the server means no limit, so one slow replica can fill the memory; "
         "use 64mb or more",

@@ -9,6 +9,8 @@ from topologies.util.byte_sizes import MIB, write_bytes
 MIN_MAXMEMORY_BYTES = 16 * MIB
 """An empty server uses about 1 MB, links of a cluster and clients some more."""
 SMALL_BACKLOG_BYTES = 16 * MIB
+MIN_REPLICA_BUFFER_BYTES = MIB // 8
+"""An idle replica holds a block of 20 kB, and is disconnected when it holds a quarter of the limit for a minute."""
 MIN_HEADROOM, SAFE_HEADROOM = 0.1, 0.5
 
 
@@ -63,15 +65,17 @@ def _replica_buffer(spec: Spec) -> Iterator[SpecFinding]:
     path, buffer, backlog = "replication.replica_buffer", spec.replication.replica_buffer, spec.replication.backlog
     if not spec.replica_count:
         return
+    remedy = f"use {write_bytes(max(backlog, MIN_REPLICA_BUFFER_BYTES))} or more"
     if not buffer:
-        remedy = f"use {write_bytes(backlog)} or more"
         yield refuse(path, 0, "which to the server means no limit, so one slow replica can fill the memory", remedy, "replicas")
+    elif buffer < MIN_REPLICA_BUFFER_BYTES:
+        yield refuse(path, write_bytes(buffer), "so even an idle replica is disconnected again and again", remedy, "replicas")
     elif buffer < backlog:
         yield warn(
             path,
             write_bytes(buffer),
             f"but the server takes at least the backlog of {write_bytes(backlog)}",
-            f"use {write_bytes(backlog)} or more",
+            remedy,
             "replication.backlog",
             "replicas",
         )

@@ -156,7 +156,7 @@ class ReplicationSpec(_Model):
         "without replicas uses at most 1 MB; default: `64mb`, or a quarter of a maxmemory below `256mb`",
     )
     replica_buffer: Bytes = Field(
-        256 * 1024**2, description="unsent data at which a slow replica is disconnected; 0 would mean no limit, and is refused"
+        256 * 1024**2, description="unsent data at which a slow replica is disconnected; less than 128kb is refused"
     )
     min_replicas_to_write: int = Field(
         0,
