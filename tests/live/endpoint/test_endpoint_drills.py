@@ -55,11 +55,12 @@ def test_the_drill_passes_through_the_endpoint(stack, name, tmp_path):
 def return_of_the_old_primary(access, folder):
     """A hung primary comes back and claims to be one, while clients keep opening connections."""
     hang = yaml.safe_load((CATALOGUE / "hang-primary.yaml").read_text())
-    drill = Drill.model_validate({**hang, "name": "return", "load": {"reconnect_every": 3}})
+    drill = Drill.model_validate({**hang, "name": "return", "load": {"reconnect_every": 1}})
     request = DrillRequest(drill, folder, Load(clients=4, rate=100), check_roles=False, patience_seconds=SECONDS)
     return answers(run_definition(access, request, print))
 
 
+@pytest.mark.timed
 def test_a_proxy_that_checks_only_for_role_master_is_caught_and_the_endpoint_is_not(tmp_path, pytestconfig):
     spec = {**SPEC, "replication": {"min_replicas_to_write": 0}}  # nothing but the proxy keeps writes from the old primary
     with running_stack("naive", spec, tmp_path, pytestconfig, **FAST["sentinel"]) as stack:
@@ -73,4 +74,5 @@ def test_a_proxy_that_checks_only_for_role_master_is_caught_and_the_endpoint_is_
         stack.container("endpoint").restart(timeout=0)
         wait_until("the naive proxy", lambda: "".join(misrouted_endpoints(access, observe_stack(access)).values()), SECONDS)
         found = return_of_the_old_primary(access, tmp_path / "naive")
-        assert found["lost"][0] is found["check split-brain"][0] is Verdict.FALSE, found
+        # The old primary soon stops taking writes by itself, so the loss may stay within the objective.
+        assert found["check lost"][0] is found["check split-brain"][0] is Verdict.FALSE, found
