@@ -1,4 +1,9 @@
-"""Celery with broker and results on Redis: tasks are sent, worked off and answered."""
+"""Celery with broker and results on Redis: tasks are sent, worked off and answered.
+
+These settings find the new primary, but a failover can still hit a task that is under way. Its caller may get an error or no
+result, and the task may wait for the broker's `visibility_timeout`. The worker of Celery 5.7.0 can even exit. So give every `get`
+a timeout, and run workers under something that restarts them.
+"""
 
 from urllib.parse import quote
 

@@ -29,7 +29,6 @@ LONGEST_PAUSE = 20
 PYTHON = {
     "django_cache_and_sessions": ("django", "django-redis"),
     "flask_sessions": ("flask", "flask-session"),
-    "celery_tasks": ("celery", "packaging"),
     "rq_jobs": ("rq",),
 }
 PAUSE_EVEN_IF_PRIMARY_HANGS = ("django_cache_and_sessions", "flask_sessions", "rq_jobs")
@@ -44,7 +43,20 @@ def test_a_failover_is_a_pause_for_sessions_in_django(start, tmp_path: Path) -> 
 
 
 @pytest.mark.full
-def test_a_failover_is_a_pause_for_all_frameworks(start, tmp_path: Path) -> None:
+def test_celery_works_through_the_sentinels(start, tmp_path):
+    """Without a failover, in which Celery can lose a task that is under way, as its example says."""
+    install_python(tmp_path, ("celery", "packaging"))
+    env = environment(start(SPEC), tmp_path, seconds=5)
+    command = ["venv/bin/python", str(EXAMPLES / "celery_tasks.py")]
+    done = subprocess.run(command, cwd=tmp_path, env=env, capture_output=True, text=True, timeout=120, check=False)
+    assert done.returncode == 0, done.stderr
+    seen = json.loads(done.stdout.splitlines()[-1])
+    assert seen["errors"] == []
+    assert seen["done"] > 0
+
+
+@pytest.mark.full
+def test_a_failover_is_a_pause_for_the_other_frameworks(start, tmp_path: Path) -> None:
     install_python(tmp_path, [package for packages in PYTHON.values() for package in packages])
     install(["npm", "install", "--silent", "--no-audit", "--no-fund", "bullmq", "ioredis"], tmp_path)
     (tmp_path / "bullmq_jobs.mjs").write_text(
@@ -77,17 +89,21 @@ def install(command: list[str], folder: Path) -> None:
     assert done.returncode == 0, f"{command} ended with {done.returncode}: {done.stdout[-500:]}{done.stderr[-3000:]}"
 
 
-def through_failover(stack: Stack, folder: Path, commands: list[list[str]], hangs: bool = False) -> dict[str, dict[str, Any]]:
-    """Run examples side by side, and kill the primary or let it hang while they work; returns what the users of each saw."""
-    access = stack.access()
+def environment(stack, folder, seconds):
     connection = folder / "connection.json"
     connection.touch(mode=0o600)
     connection.write_text(json.dumps(stack.outputs()["connection"]))
+    return {**os.environ, "CONNECTION": str(connection), "SECONDS_TO_RUN": str(seconds)}
+
+
+def through_failover(stack: Stack, folder: Path, commands: list[list[str]], hangs: bool = False) -> dict[str, dict[str, Any]]:
+    """Run examples side by side, and kill the primary or let it hang while they work; returns what the users of each saw."""
+    access = stack.access()
     wait_until("a healthy stack", lambda: diagnose_servers(observe_stack(access), access.inventory).reasons, 60)
     victim = primary_name(access)
     node = stack.container(victim)
     begin_seconds = 3 + 2 * len(commands)  # all work for some seconds before the failure
-    env = {**os.environ, "CONNECTION": str(connection), "SECONDS_TO_RUN": str(begin_seconds + 17)}
+    env = environment(stack, folder, begin_seconds + 17)
     with ExitStack() as running:
         processes = {
             Path(command[-1]).stem: running.enter_context(
