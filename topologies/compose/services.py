@@ -19,6 +19,7 @@ from topologies.docker.engine.docker_client import docker_client
 from topologies.docker.images.image_recipes import FORWARDER_IMAGE
 from topologies.errors import CheckFailed
 from topologies.spec.host_names import LOCAL_HOST
+from topologies.util.interruption import uninterrupted
 from topologies.util.progress import Report
 from topologies.util.tcp_sockets import parse_sockets
 
@@ -33,12 +34,9 @@ def run_compose(project: ComposeProject, override: Path | None, *arguments: str)
     """
     command = [*project.command(*([override] if override else [])), *arguments]
     with TemporaryFile("w+", encoding="utf-8", errors="replace") as output:
-        process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, start_new_session=True)
-        try:
+        with uninterrupted():
+            process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, start_new_session=True)
             process.wait()
-        except KeyboardInterrupt:
-            process.wait()
-            raise
         output.seek(0)
         lines = [line.strip() for line in output if line.strip() and "level=warning" not in line]
     if process.returncode:
