@@ -88,8 +88,9 @@ test-full: ## Everything: all engines, all drills, kills at random instants. PAR
 test-release: ## What a release needs besides make test: every drill, every alert, upgrades; continues after a stop
 	@$(SETUP) all; $(ENV); exec python -m tests.release.run
 
-test-rotation: ## One of the slower tests, chosen by the commit
-	@$(SETUP) all; $(ENV); python -m tests.release.run --rotation $$ARGS
+test-rotation: ## About ten minutes of the slower tests that judge no time; the commit chooses them, or PART=2/64
+	@$(SETUP) all; $(EXAMPLES); $(ENV); part="$${PART:-$$((16#$$(git rev-parse HEAD | cut -c1-7) % 64 + 1))/64}"; echo "part $$part"; \
+		$(SLOW) --full -m "not timed" --part "$$part" $$ARGS; if [[ "$$part" = 1/* ]]; then pytest -q $(RESTART); fi
 
 soak: ## Random drills, changes, backups and restores on one throw-away stack, until something is wrong: HOURS= SEED= [SPEC=]
 	@$(SETUP) all; $(ENV); python -m tests.soak.run $${HOURS:+--hours "$$HOURS"} $${SEED:+--seed "$$SEED"} $${SPEC:+--spec "$$SPEC"} $$ARGS

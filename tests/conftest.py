@@ -66,8 +66,8 @@ def applies(item: pytest.Item) -> bool:
     return all(holds(*(item.callspec.params[name] for name in inspect.signature(holds).parameters)) for holds in conditions)
 
 
-@pytest.hookimpl(tryfirst=True)
-def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+@pytest.hookimpl(wrapper=True)
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> Generator[None, None, None]:
     """Mark live tests, and leave out what does not apply or belongs to the full run, unless that was asked for."""
     for item in items:
         if is_live(item):
@@ -76,6 +76,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
             item.add_marker(pytest.mark.timed)
         if MONITORING in item.path.parents:
             item.add_marker(pytest.mark.monitored)
+    yield  # -m and -k choose first, so that the parts are equal shares of their choice
     is_full = config.getoption("--full")
     wanted = [item for item in items if applies(item) and (is_full or item.get_closest_marker("full") is None)]
     kept = set(parts.part_of(wanted, config.getoption("--part")))

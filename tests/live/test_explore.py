@@ -15,16 +15,6 @@ from tests.release.run import git
 
 SAVED = sorted((ROOT / "tests/explore/saved").glob("*.yaml"))
 FOR_A_RELEASE = {"primary-is-lost-while-a-shard-leaves"}
-IN_ROTATION = {
-    "emptied-while-down",
-    "everything-is-lost-before-a-shard-leaves",
-    "killed-in-a-replacement",
-    "promoted-site-is-lost-at-once",
-    "sentinels-join-while-nodes-change",
-    "switchover-is-killed-between-its-steps",
-    "target-of-a-move-is-replaced",
-}
-"""No faster test has these: most are about a command that meets an accident or a signal halfway."""
 ABOUT_TIME = {"network-returns", "switchover-beside-a-silent-replica", "forgotten-host-returns"}
 CHOSEN = 2
 
@@ -32,7 +22,7 @@ pytestmark = [pytest.mark.full, pytest.mark.separate(seconds=70)]
 
 
 def with_marks(file: Path):
-    groups = ((pytest.mark.release, FOR_A_RELEASE), (pytest.mark.rotation, IN_ROTATION), (pytest.mark.timed, ABOUT_TIME))
+    groups = ((pytest.mark.release, FOR_A_RELEASE), (pytest.mark.timed, ABOUT_TIME))
     return pytest.param(file, marks=[mark for mark, names in groups if file.stem in names], id=file.stem)
 
 

@@ -88,21 +88,9 @@ def run_release(commit: str) -> ExitCode:
     return ExitCode.INTERRUPTED if interrupted.is_set() else code
 
 
-def run_rotation(commit: str, options: Sequence[str]) -> int:
-    """CI's machines are shared, so steps that judge time stay out."""
-    steps = [step for step in marked_steps("release or rotation") if not step.is_alone]
-    step = steps[int(commit, 16) % len(steps)]
-    print(f"this commit chooses {step.name}", flush=True)
-    return subprocess.run(
-        [sys.executable, "-m", "pytest", "-q", "--full", *options, *step.tests], cwd=ROOT, check=False
-    ).returncode
-
-
 def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--rotation", nargs=argparse.REMAINDER, help="run one step, chosen by the commit; the rest is for pytest")
-    rotation, commit = parser.parse_args().rotation, git("rev-parse", "HEAD")
-    return run_release(commit) if rotation is None else run_rotation(commit, rotation)
+    argparse.ArgumentParser(description=__doc__).parse_args()
+    return run_release(git("rev-parse", "HEAD"))
 
 
 if __name__ == "__main__":

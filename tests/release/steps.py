@@ -1,4 +1,4 @@
-"""The steps of the release suite and of the rotation: one for each group of marked tests."""
+"""The steps of the release suite: one for each group of marked tests."""
 
 import os
 import re

@@ -12,7 +12,7 @@ from topologies.backup.docker_objects import agent_container
 from topologies.remedies import Remedy
 from topologies.servers.application_client import application_client
 
-pytestmark = [pytest.mark.live, pytest.mark.rotation]
+pytestmark = pytest.mark.live
 
 ONLY_THE_LAST = {"last": 1, "daily": 0, "weekly": 0, "monthly": 0}
 USER = os.getuid() or 1000

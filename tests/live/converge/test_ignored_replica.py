@@ -4,15 +4,11 @@ import re
 from contextlib import closing
 from pathlib import Path
 
-import pytest
-
 from tests.live.harness import engine
 from tests.live.sandboxes import running_stack
 from topologies.health.observing.observation import observe_stack
 from topologies.operations.converge.converge import converge
 from topologies.servers.node_connections import Link
-
-pytestmark = pytest.mark.rotation
 
 
 def test_the_primary_takes_a_higher_epoch(tmp_path):

@@ -10,7 +10,7 @@ from topologies.errors import CheckFailed
 from topologies.health.observing.observation import observe_stack
 from topologies.servers.application_client import application_client
 
-pytestmark = [pytest.mark.full, pytest.mark.rotation]
+pytestmark = pytest.mark.full
 
 SPEC = {"topology": "replication", "replicas": 1, "persistence": {"policy": "rdb"}, "memory": {"maxmemory": "64mb"}}
 

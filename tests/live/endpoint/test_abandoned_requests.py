@@ -4,8 +4,6 @@ import re
 import socket
 from contextlib import ExitStack
 
-import pytest
-
 from tests.live.endpoint.plain_clients import SECONDS
 from tests.live.harness import engine
 from tests.waiting import wait_until
@@ -37,7 +35,6 @@ def current_writer(endpoint):
     return re.findall(r"writes (?:wait|go to (\S+))", endpoint.logs().decode())[-1]
 
 
-@pytest.mark.rotation
 def test_only_requests_whose_client_still_waits_are_run():
     with sandbox("replication", replicas=1, endpoint={"wait_seconds": SECONDS}) as stack, ExitStack() as held:
         endpoint = engine().containers.get(stack.access.inventory.endpoints[0].container)

@@ -4,8 +4,6 @@ import os
 import shlex
 from pathlib import Path
 
-import pytest
-
 from tests.live.harness import engine, fresh_name
 from topologies.stack.pulumi_cli.backend import local_backend
 from topologies.stack.pulumi_cli.install import PLUGIN, plugin_version
@@ -23,7 +21,6 @@ docker.Volume("data", name=pulumi.get_stack(), opts=pulumi.ResourceOptions(provi
 """
 
 
-@pytest.mark.rotation
 def test_it_starts_without_them_and_replaces_nothing_of_an_earlier_release(tmp_path):
     real = Path(os.environ["PULUMI_HOME"], "plugins", f"resource-docker-v{plugin_version()}", PLUGIN)
     (tmp_path / PLUGIN).write_text(f'#!/bin/sh\n[ -z "$DOCKER_CERT_PATH" ] && exec {shlex.quote(str(real))} "$@"\n')

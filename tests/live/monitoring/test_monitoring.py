@@ -56,7 +56,6 @@ def stacks(
         yield made[0], made[1]
 
 
-@pytest.mark.rotation
 def test_every_node_of_every_stack_is_watched_and_nothing_is_wrong(stacks: tuple[Stack, Stack]) -> None:
     wait_until("all metrics", lambda: "".join(map(missing_nodes, stacks)), SCRAPE_SECONDS, 1)
     for stack in stacks:
@@ -80,7 +79,6 @@ def test_nobody_else_can_read_the_passwords(stacks: tuple[Stack, Stack]) -> None
     assert password not in ask("/api/v1/status/config") + ask("/api/v1/targets") + ask("/api/v1/status/flags")
 
 
-@pytest.mark.rotation
 def test_a_stack_leaves_and_the_other_is_still_watched(stacks: tuple[Stack, Stack]) -> None:
     stays, leaves = stacks
     before = [container.id for container in leaves.containers()]
@@ -134,7 +132,6 @@ def test_the_metrics_of_both_agents_have_the_content_type_that_prometheus_3_dema
         connection.close()
 
 
-@pytest.mark.rotation
 def test_the_container_goes_with_its_last_stack(stacks: tuple[Stack, Stack]) -> None:
     stack = stacks[0]
     stack.destroy().ok()

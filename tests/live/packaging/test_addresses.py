@@ -20,9 +20,7 @@ HOST, NEIGHBOUR = "192.0.2.1", "192.0.2.2"
 ENGINES = {"own": lambda: company_engine([], [IMAGE]), "newer": lambda: other_engine("classic", [IMAGE])}
 
 
-@pytest.fixture(
-    scope="module", params=[pytest.param("own", marks=pytest.mark.rotation), pytest.param("newer", marks=pytest.mark.full)]
-)
+@pytest.fixture(scope="module", params=["own", pytest.param("newer", marks=pytest.mark.full)])
 def shop(request, installation):
     """A user with a cluster, and the client of its engine. The end of the engine removes the stack."""
     build_image("redis-8.0")

@@ -60,7 +60,6 @@ def test_the_commands_work_with_announced_hosts(user):
         count_on_every_shard(client_of(user)())
 
 
-@pytest.mark.rotation
 def test_the_url_is_enough_after_a_lost_host_is_replaced(user, machines):
     lost = next(host for host in reversed(HOSTS) if "node-1-1" not in nodes_on(machines, host))
     connect, moving = client_of(user), nodes_on(machines, lost)

@@ -14,7 +14,6 @@ from tests.live.new_user import give_to_user, new_user, wheel_of
 from tests.live.programs import SECONDS, remove_components
 from topologies.errors import ExitCode
 
-pytestmark = pytest.mark.rotation
 COMMAND = "redis-topologies"
 
 

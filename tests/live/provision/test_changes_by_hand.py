@@ -4,8 +4,6 @@ import json
 import os
 import re
 
-import pytest
-
 from tests.live.accidents import Subject
 from tests.live.harness import deployed_stack, module_stack, run
 
@@ -49,7 +47,6 @@ def test_every_command_and_flag_of_docker_is_accounted_for():
     assert listed(r"^ +(?:-\w, )?(--[a-z-]+)", "update") - {"--kernel-memory"} == {*UPDATES, *QUOTA, *NOT_TRIED}
 
 
-@pytest.mark.rotation
 def test_docker_update_is_drift_and_is_undone_without_a_restart_twice(stack):
     nodes = [stack.container(name) for name in ("node-1", "node-2")]
     subject = Subject(stack.access(), stack.env, f"redis-topologies status --stack {stack.name}")

@@ -2,12 +2,9 @@
 
 import json
 
-import pytest
-
 from tests.live.harness import run
 
 
-@pytest.mark.rotation
 def test_an_unchanged_update_fits_a_screen_and_says_how_to_connect(make):
     stack = make({"topology": "cluster"})
 

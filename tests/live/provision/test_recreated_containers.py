@@ -69,7 +69,6 @@ def test_an_unchanged_up_restarts_nothing_and_drift_and_a_dry_run_show_it_first(
     assert_up_replaces_nothing(stack)
 
 
-@pytest.mark.rotation
 def test_nodes_that_a_refresh_has_dropped_from_the_state_are_imported_and_later_replaced_in_turn(make):
     stack = make(REPLICATION | {"endpoint": {}})
     recreate_all(stack)
@@ -86,7 +85,6 @@ def test_nodes_that_a_refresh_has_dropped_from_the_state_are_imported_and_later_
     assert lost(stack.access(), load.ledger) == []
 
 
-@pytest.mark.rotation
 def test_nodes_with_edited_settings_are_replaced_one_at_a_time(make):
     stack = make({"topology": "sentinel", "replicas": 2, **SMALL})
     access = stack.access()
@@ -158,7 +156,6 @@ def test_down_removes_them_and_keeps_the_data(make):
     assert lost(stack.access(), ledger) == []
 
 
-@pytest.mark.rotation
 def test_in_a_program_the_answer_no_leaves_every_node_running(tmp_path):
     with deployed_shop(tmp_path) as shop:
         node = f"redis-{shop.project}-dev-c-node-1"

@@ -8,7 +8,6 @@ from topologies.errors import ExitCode
 
 NOISE = ("unhandled", "tries again", "update failed", "Traceback", "RuntimeError", "[redis-topologies]", "stops here", "error:")
 
-pytestmark = pytest.mark.rotation
 stack = module_stack(deployed_stack, "refusal", {"topology": "standalone", "persistence": {"policy": "none"}})
 
 

@@ -133,7 +133,6 @@ class TestRefused:
         shop.command("up", "--dry-run").failed(ExitCode.INVALID).says(RENAMED)
 
 
-@pytest.mark.rotation
 def test_a_change_of_class_is_refused_after_docker_container_prune(shop):
     engine().containers.get(f"redis-{shop.project}-dev-c-carrier").remove()
     shop.write('Cluster("c")')
@@ -143,7 +142,6 @@ def test_a_change_of_class_is_refused_after_docker_container_prune(shop):
     shop.assert_has_its_key()
 
 
-@pytest.mark.rotation
 def test_a_stack_follows_its_component_to_any_parent_without_a_restart(shop):
     before = shop.objects()
     for options in (

@@ -23,7 +23,7 @@ from topologies.servers.node_connections import Fleet
 pytestmark = pytest.mark.live
 
 ENGINES = [
-    pytest.param({"name": "redis", "version": "8.8"}, id="redis", marks=pytest.mark.rotation),
+    pytest.param({"name": "redis", "version": "8.8"}, id="redis"),
     pytest.param({"name": "valkey", "version": "9.1"}, id="valkey", marks=pytest.mark.full),
 ]
 SPEC = {"topology": "cluster", "shards": 3, "replicas": 1, "cluster": {"node_timeout_seconds": 2}}

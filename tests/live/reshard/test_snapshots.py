@@ -5,7 +5,7 @@ import pytest
 from tests.live.ledger import fill, lost, wait_until_durable
 from topologies.servers.node_connections import Fleet
 
-pytestmark = [pytest.mark.full, pytest.mark.rotation]
+pytestmark = pytest.mark.full
 
 
 @pytest.mark.parametrize(("name", "version", "replicas"), [("redis", "8.0", 0), ("redis", "8.8", 1), ("valkey", "9.1", 1)])

@@ -96,7 +96,6 @@ def test_what_only_an_administrator_may_write_survives_a_restart_and_a_crash(eng
         wait_until("a crash after which the convergence meets the replay", crash, HANG_SECONDS)
 
 
-@pytest.mark.rotation
 def test_convergence_opens_the_login_only_when_acl_load_cannot_widen_it(start):
     stack = start(SPEC)
     access = stack.access()

@@ -8,7 +8,6 @@ from tests.live.harness import ROOT, deployed_stack, module_stack, run
 from tests.live.ledger import fill, lost
 from tests.live.shown_output import examples_in, missing_lines
 
-pytestmark = pytest.mark.rotation
 stack = module_stack(deployed_stack, "guides", {"topology": "cluster"})
 
 

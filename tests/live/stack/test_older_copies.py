@@ -73,7 +73,6 @@ def test_a_rotation_applies_no_edit_and_an_older_state_does_not_undo_it(tmp_path
             revoked.ping()
 
 
-@pytest.mark.rotation
 def test_the_hosts_get_their_copy_although_pulumi_skips_checkpoints(tmp_path, pytestconfig):
     def by_plain_pulumi():
         stack.configure(**{"parameters.slowlog-max-len": "256"})

@@ -41,7 +41,6 @@ def user(tmp_path_factory):
     return shell
 
 
-@pytest.mark.rotation
 def test_a_session_fixture_gets_a_sandbox_and_only_a_spec_file_limits_rights(user):
     report = user.attempt("pytest", "session_app.py", "--junitxml=report.xml").stdout
     counts = counts_of(user.folder / "report.xml")
@@ -50,14 +49,11 @@ def test_a_session_fixture_gets_a_sandbox_and_only_a_spec_file_limits_rights(use
         assert words in report
 
 
-@pytest.mark.rotation
 def test_a_fake_clock_reaches_neither_certificates_nor_deadlines(user):
     assert "3 passed" in user.run("pytest", "--tb=short", "fake_time.py")
 
 
-@pytest.mark.parametrize(
-    "tls", [pytest.param("off", marks=pytest.mark.full), pytest.param("required", marks=pytest.mark.rotation)]
-)
+@pytest.mark.parametrize("tls", [pytest.param("off", marks=pytest.mark.full), "required"])
 def test_the_cluster_clients_of_node_work_as_the_guide_shows(user, tls):
     for name in ("package.json", "package-lock.json"):
         shutil.copy(ROOT / "examples" / "node" / name, user.folder)
@@ -86,7 +82,7 @@ def operator(user, stack):
 @pytest.mark.parametrize(
     ("line", "verdict", "words"),
     [
-        pytest.param("python slow_worker.py", "true", "ran through the fault", marks=pytest.mark.rotation),
+        ("python slow_worker.py", "true", "ran through the fault"),
         pytest.param("trap 'exit 0' TERM; sleep 600 & wait", "unknown", "not seen to use Redis", marks=pytest.mark.full),
     ],
     ids=["connects late", "never connects"],
@@ -100,7 +96,6 @@ def test_a_drill_waits_for_the_command_and_not_for_other_applications(operator, 
     assert (command["verdict"], words in command["sentence"]) == (verdict, True), done.stdout
 
 
-@pytest.mark.rotation
 def test_the_script_of_the_reference_runs_a_drill(operator, stack):
     script = example("python.md", "python")
     assert len(script.splitlines()) <= 10
