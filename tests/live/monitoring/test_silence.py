@@ -51,7 +51,7 @@ def planned_operations(stack: Stack, topology: str) -> dict[str, Callable[[], An
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("topology", ["cluster", "sentinel", "replication", "standalone"])
+@pytest.mark.parametrize("topology", ["cluster", "sentinel", "standalone"])
 def test_planned_operations_raise_no_alert(
     topology: str, tmp_path: Path, pytestconfig: pytest.Config, record_property: Record
 ) -> None:

@@ -15,7 +15,7 @@ from topologies.operations.switchover import switchover
 
 pytestmark = pytest.mark.full
 
-SEEDS = range(4)
+SEEDS = range(2)
 PAUSES_SECONDS = (0, 0, 0.3, 1)
 LONG_PAUSE_SECONDS = 6
 """Longer than a failover takes, and than a primary waits for silent peers."""

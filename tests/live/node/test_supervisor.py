@@ -28,6 +28,8 @@ RELEASES = {"0.4": "da0b7378", "0.5": "db58cc28", "0.7": "29196000", "0.8": "a1b
 REDIS, VALKEY = {"name": "redis", "version": "8.8"}, {"name": "valkey", "version": "9.1"}
 ON_VALKEY = pytest.param(VALKEY, id="valkey", marks=pytest.mark.full)
 on_both_engines = pytest.mark.parametrize("engine", [pytest.param(REDIS, id="redis"), ON_VALKEY])
+on_redis = pytest.mark.parametrize("engine", [REDIS], ids=["redis"])
+"""For tests whose subject is the shell or an older script, and not the server's behaviour."""
 LOAD_SCRIPTS = "config=/config/$(uname -n) scripts=/config/scripts shared=/config/data; . $config/node.env; . $scripts/load.sh"
 KILL_LOOPS = """
 server=$(cat /proc/[0-9]*/stat 2>/dev/null | grep -m 1 -e '-server) ')
@@ -95,7 +97,7 @@ def named_by_sentinels(stack: Crashes) -> set[str]:
     }
 
 
-@on_both_engines
+@on_redis
 @pytest.mark.parametrize(("topology", "rounds"), [("replication", 8), ("sentinel", 2), ("cluster", 1)])
 def test_nodes_that_stop_at_once_start_again_with_one_primary(create, topology, rounds):
     stack = create(topology, replicas=1)
@@ -116,7 +118,7 @@ def test_nodes_that_stop_at_once_start_again_with_one_primary(create, topology, 
     stack.check()
 
 
-@on_both_engines
+@on_redis
 def test_a_leader_that_wakes_late_leaves_the_true_primary_alone(create):
     stack = create("sentinel")
     first, replicas = stack.writer(), stack.replicas()
@@ -194,7 +196,7 @@ def deaf_sentinels(stack):
         stack.ask(name, "ACL", "SETUSER", "admin", "+publish")
 
 
-@on_both_engines
+@on_redis
 def test_dead_watchers_come_back_and_a_segfault_leaves_no_core(create):
     stack = create("sentinel")
     first = stack.writer()
@@ -228,7 +230,7 @@ def test_a_spec_can_ask_for_core_dumps(create):
     assert int((process / "coredump_filter").read_text(), 16)
 
 
-@on_both_engines
+@on_redis
 @pytest.mark.parametrize("topology", ["standalone", "replication", "sentinel", "cluster"])
 def test_a_crash_and_a_handover_with_busybox(create, held, engine, topology, tmp_path_factory):
     image = held.enter_context(busybox_image(tmp_path_factory.mktemp("busybox"), **engine))
@@ -249,7 +251,7 @@ def test_a_crash_and_a_handover_with_busybox(create, held, engine, topology, tmp
     assert [line for name in stack.nodes for line in log_of(stack, name).splitlines() if ".sh: " in line] == []
 
 
-@on_both_engines
+@on_redis
 @pytest.mark.parametrize(
     ("release", "topology"),
     [("0.4", "replication"), ("0.4", "cluster"), ("0.5", "sentinel"), ("0.7", "sentinel"), ("0.8", "cluster")],

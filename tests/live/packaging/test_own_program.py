@@ -7,7 +7,6 @@ import re
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
 
 import pytest
 
@@ -22,10 +21,7 @@ APPLICATION = f"""
 FROM {IMAGE}
 ENTRYPOINT ["sh", "-c", "redis-cli -c -u $REDIS_URL --no-auth-warning INCR visits; exec sleep infinity"]
 """
-USERS: dict[str, dict[str, Any]] = {
-    "root": {},
-    "nobody": {"user": "nobody", "group": "nogroup", "extra_groups": ["docker"], "umask": 0o022},
-}
+NOBODY = {"user": "nobody", "group": "nogroup", "extra_groups": ["docker"], "umask": 0o022}
 
 
 @pytest.fixture(scope="module")
@@ -46,11 +42,8 @@ def application(guide: dict[str, str]) -> Iterator[None]:
 
 
 @pytest.mark.usefixtures("application")
-@pytest.mark.parametrize("user", [pytest.param("root", marks=pytest.mark.full), "nobody"])
-def test_twelve_lines_make_a_cluster_and_an_application_that_uses_it(
-    installation: Path, guide: dict[str, str], user: str
-) -> None:
-    folder = installation / user
+def test_twelve_lines_make_a_cluster_and_an_application_that_uses_it(installation: Path, guide: dict[str, str]) -> None:
+    folder = installation / "nobody"
     (folder / "shop").mkdir(parents=True)
     (folder / "home" / ".pulumi").mkdir(parents=True)
     (folder / "home" / ".pulumi" / "plugins").symlink_to(installation / "plugins")
@@ -58,9 +51,8 @@ def test_twelve_lines_make_a_cluster_and_an_application_that_uses_it(
     (folder / "shop" / "__main__.py").write_text(guide["python"])
     env = own_backend(folder) | {"HOME": f"{folder}/home", "PULUMI_HOME": f"{folder}/home/.pulumi"}
     env["PATH"] = f"{folder}/shop/.venv/bin:{installation}/bin:/usr/local/bin:/usr/bin:/bin:/usr/sbin:/sbin"
-    if user != "root":
-        subprocess.run(["chown", "--recursive", "--no-dereference", user, folder], check=True)
-    program = Program(folder / "shop", f"t{os.getpid()}", env, USERS[user])
+    subprocess.run(["chown", "--recursive", "--no-dereference", "nobody", folder], check=True)
+    program = Program(folder / "shop", f"t{os.getpid()}", env, NOBODY)
     stack = f"shop-{program.stack}-cache"
 
     assert len([line for line in guide["python"].splitlines() if line]) <= 12

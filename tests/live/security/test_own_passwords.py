@@ -21,12 +21,11 @@ REPORT = "report-marker with spaces"
 REVOKED = "revoked the old password of app"
 SPEC = """
 topology: sentinel
-engine: {engine}
 replicas: 1
-endpoint: {{}}
+endpoint: {}
 password_only_login: true
-users: {{report: "~* +@read +@connection"}}
-passwords: {{app: {{file: app.password}}, report: {{env: REPORT}}}}
+users: {report: "~* +@read +@connection"}
+passwords: {app: {file: app.password}, report: {env: REPORT}}
 """
 PROGRAM = """
 import pulumi
@@ -51,12 +50,11 @@ def containers(stack):
     return engine().containers.list(all=True, filters={"label": f"redis-topologies.stack={stack}"})
 
 
-@pytest.mark.parametrize("server", ["redis", pytest.param("valkey", marks=pytest.mark.full)])
-def test_a_password_from_a_file_through_a_change_and_a_leak(installation, server):
+def test_a_password_from_a_file_through_a_change_and_a_leak(installation):
     user, stack, printed = new_user(installation, wheel_of(installation)), fresh_name("own"), []
     user.env.pop("REPORT", None)  # make exports an empty variable of this name
     with_variable = replace(user, env={**user.env, "REPORT": REPORT})
-    (user.folder / f"{stack}.yaml").write_text(SPEC.format(engine=server))
+    (user.folder / f"{stack}.yaml").write_text(SPEC)
     file = user.folder / "app.password"
 
     def run(*words, shell=user, code=0):

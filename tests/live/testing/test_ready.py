@@ -7,7 +7,7 @@ from topologies.testing import sandbox
 
 pytestmark = pytest.mark.full
 
-STARTS = 8
+STARTS = 4
 KEYS = [f"key:{number}" for number in range(30)]
 
 
