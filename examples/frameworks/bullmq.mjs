@@ -12,7 +12,7 @@ const connect = () =>
 const options = () => ({ connection: connect(), prefix: "{frameworks}" });
 
 const queue = new Queue("mail", options());
-const events = new QueueEvents("mail", options());
+const events = new QueueEvents("mail", { ...options(), lastEventId: "0" }); // else it can miss the end of the first jobs
 const worker = new Worker("mail", async (job) => job.data.number * 2, options());
 const jobs = await Promise.all([...Array(10).keys()].map((number) => queue.add("double", { number })));
 const results = await Promise.all(jobs.map((job) => job.waitUntilFinished(events, 30000)));

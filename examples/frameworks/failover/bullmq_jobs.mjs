@@ -19,7 +19,7 @@ const connection = {
 };
 
 const queue = new Queue("mail", { connection });
-const events = new QueueEvents("mail", { connection });
+const events = new QueueEvents("mail", { connection, lastEventId: "0" }); // else it can miss the end of the first job
 const worker = new Worker("mail", async (job) => job.data * 2, { connection });
 for (const one of [queue, events, worker]) one.on("error", () => {}); // calls tell their own errors
 
