@@ -141,6 +141,7 @@ def stack_of_page(user, machines):
 
 @pytest.mark.monitored
 @pytest.mark.full
+@pytest.mark.separate(seconds=1200)
 def test_the_stack_of_the_page_serves_for_eleven_years(stack_of_page, tmp_path):
     operator, stack = stack_of_page
     first_day = with_startup_code(operator, LATER.format(days=0))
