@@ -97,6 +97,7 @@ git commit -q --allow-empty -m First; git update-ref refs/remotes/origin/main HE
 
 
 @pytest.mark.parametrize("ending", ["killed", "cancelled"])
+@pytest.mark.separate(seconds=200)
 def test_the_job_of_a_pulumi_program_passes_after_an_unfinished_one(runner, ending):
     template = yaml.safe_load((EXAMPLES / "gitlab-pulumi.yml").read_text())["redis-topology"]
     variables = {name: value.replace("$CI_PROJECT_DIR", WORK) for name, value in template["variables"].items()}

@@ -41,6 +41,7 @@ def with_plugins(job, runner):
 
 
 @pytest.mark.parametrize(("way", "tls"), [("socket", "off"), ("dind", "required")])
+@pytest.mark.separate(seconds=120)
 def test_the_fixture_has_all_topologies(runner, way, tls):
     with runner.job(way) as job:
         job.write("test_shop.py", STOCK_CLIENTS.replace("TLS", repr(tls)))
@@ -64,6 +65,7 @@ def test_the_testinfra_example_runs_on_a_sandbox(runner):
         pytest.param("cluster", "crash-primary", marks=pytest.mark.full),
     ],
 )
+@pytest.mark.separate(seconds=200)
 def test_a_stack_is_deployed_verified_drilled_backed_up_and_rehearsed(runner, way, topology, drill):
     ping = PING.replace("redis.Redis.", "redis.RedisCluster.") if topology == "cluster" else PING
     script = f"""

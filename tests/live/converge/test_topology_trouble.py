@@ -56,6 +56,7 @@ Make = Callable[[dict[str, Any]], Stack]
 Record = Callable[[str, object], None]
 
 
+@pytest.mark.separate(seconds=500)
 def test_pulumi_killed_at_random_instants_is_continued_by_the_next_up(
     make: Make, record_property: Record, pytestconfig: pytest.Config
 ) -> None:

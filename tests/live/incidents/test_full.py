@@ -44,6 +44,7 @@ def fragment(client) -> None:
 
 @pytest.mark.full
 @pytest.mark.parametrize(("name", "version"), [("valkey", "9.1"), ("redis", "8.8")])
+@pytest.mark.separate(seconds=140)
 def test_a_cache_survives_fragmentation_and_a_restart_after_it(make, name, version):
     build_image(f"{name}-{version}")
     stack = make({"topology": "standalone", "engine": {"name": name, "version": version}, "memory": CACHE})

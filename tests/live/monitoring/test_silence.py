@@ -52,6 +52,7 @@ def planned_operations(stack: Stack, topology: str) -> dict[str, Callable[[], An
 
 @pytest.mark.full
 @pytest.mark.parametrize("topology", ["cluster", "sentinel", "standalone"])
+@pytest.mark.separate(seconds=240)
 def test_planned_operations_raise_no_alert(
     topology: str, tmp_path: Path, pytestconfig: pytest.Config, record_property: Record
 ) -> None:

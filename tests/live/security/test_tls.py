@@ -124,6 +124,7 @@ class TestOldRedisCluster(Switching):
 
 
 @pytest.mark.full
+@pytest.mark.separate(seconds=180)
 def test_a_company_s_authority_signs_and_is_replaced_by_another(tmp_path: Path, pytestconfig: pytest.Config) -> None:
     """The steps of docs/guide/tls.md. Data nodes keep running, and clients write on."""
     root = issued("Root")
@@ -168,6 +169,7 @@ def test_a_company_s_authority_signs_and_is_replaced_by_another(tmp_path: Path, 
 
 
 @pytest.mark.full
+@pytest.mark.separate(seconds=180)
 def test_an_authority_that_has_expired_is_replaced_by_one_update(tmp_path: Path, pytestconfig: pytest.Config) -> None:
     """Nodes that restart are refused by the others until then."""
     ends = time.time() + LIFE_SECONDS
@@ -207,6 +209,7 @@ def accepted_by_openssl(host: str, port: int, ca: Path, name: str) -> bool:
 
 @pytest.mark.full
 @pytest.mark.parametrize(("name", "version"), [("redis", "7.0"), ("redis", "8.8"), ("valkey", "9.1")])
+@pytest.mark.separate(seconds=120)
 def test_a_cluster_returns_to_plaintext_when_a_failed_switch_is_undone(make, name, version):
     """The update fails between the switch of the servers and the first replacement."""
     stack = make({"topology": "cluster", "engine": {"name": name, "version": version}, "cluster": {"node_timeout_seconds": 2}})
