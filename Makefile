@@ -88,8 +88,8 @@ test-full: ## Everything: all engines, all drills, kills at random instants. PAR
 test-release: ## What a release needs besides make test: every drill, every alert, upgrades; continues after a stop
 	@$(SETUP) all; $(ENV); exec python -m tests.release.run
 
-test-rotation: ## About ten minutes of the slower tests that judge no time; the commit chooses them, or PART=2/64
-	@$(SETUP) all; $(EXAMPLES); $(ENV); part="$${PART:-$$((16#$$(git rev-parse HEAD | cut -c1-7) % 64 + 1))/64}"; echo "part $$part"; \
+test-rotation: ## About ten minutes of the slower tests that judge no time; the commit chooses them, or PART=2/128
+	@$(SETUP) all; $(EXAMPLES); $(ENV); part="$${PART:-$$((16#$$(git rev-parse HEAD | cut -c1-7) % 128 + 1))/128}"; echo "part $$part"; \
 		$(SLOW) --full -m "not timed" --part "$$part" $$ARGS; if [[ "$$part" = 1/* ]]; then pytest -q $(RESTART); fi
 
 soak: ## Random drills, changes, backups and restores on one throw-away stack, until something is wrong: HOURS= SEED= [SPEC=]
