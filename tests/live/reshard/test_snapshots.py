@@ -26,6 +26,7 @@ def test_moved_keys_survive_a_power_cut(start, name, version, replicas):
         for link in fleet.links.values():
             link.ask("SAVE")
 
+    stack.script("reshard", "--weights", "1=2", "--dry-run").ok().says("a power cut before the move ends", "backup create")
     stack.script("reshard", "--weights", "1=2").ok()
 
     for node in nodes:

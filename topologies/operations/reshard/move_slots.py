@@ -26,7 +26,7 @@ from topologies.operations.reshard.proposal import Proposal
 from topologies.operations.reshard.readiness import refusing_targets
 from topologies.operations.reshard.slot_contents import find_large_keys
 from topologies.operations.reshard.slot_plan import Move, moves_to, total
-from topologies.operations.reshard.snapshots import save_snapshots
+from topologies.operations.reshard.snapshots import has_only_snapshots, save_snapshots
 from topologies.operations.reshard.throttle import Limits
 from topologies.remedies import Message, Remedy, advised, joined
 from topologies.servers.hidden_keys import await_trim
@@ -198,7 +198,7 @@ class _Run:
         return MoveResult(progress.slots, found.keys, found.bytes, seconds, progress.longest_stall_seconds, count.keys_before)
 
     def save_moved_keys(self) -> None:
-        if self._access.inventory.declared.persistence.policy == "rdb":
+        if has_only_snapshots(self._access.inventory):
             save_snapshots(self._access, self.fleet, self.observe(), self._report)
 
     # Before a round

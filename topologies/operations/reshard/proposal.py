@@ -16,6 +16,7 @@ from topologies.operations.reshard.method import Method, choose_method, method_f
 from topologies.operations.reshard.module_state import index_problems, method_beside_indexes, unchecked_modules, would_lose_rules
 from topologies.operations.reshard.slot_contents import find_large_keys, memory_headroom, slot_sizes
 from topologies.operations.reshard.slot_plan import Measure, Move, moves_to, plan_moves, total
+from topologies.operations.reshard.snapshots import has_only_snapshots, power_cut_warning
 from topologies.operations.reshard.throttle import Limits
 from topologies.remedies import Message, Remedy, advised
 from topologies.servers.node_connections import Fleet
@@ -143,6 +144,9 @@ def propose(
     large = find_large_keys(access, cluster, moving) if chosen == "keys" else ()
     memory = memory_headroom(cluster) | dict(joining or {})
     to_restart = would_lose_rules(access, moves)
+    notes = unchecked_modules(access, moves)
+    if moves and has_only_snapshots(inventory):
+        notes.append(power_cut_warning(inventory.stack))
     return Proposal(
         goal=goal,
         method=chosen,
@@ -159,7 +163,7 @@ def propose(
             *([_restart_first(to_restart, inventory.stack)] if to_restart and not may_restart else []),
         ),
         to_restart=tuple(to_restart),
-        notes=tuple(unchecked_modules(access, moves)),
+        notes=tuple(notes),
     )
 
 

@@ -9,10 +9,21 @@ from contextlib import ExitStack, closing
 from topologies.health.observing.slots import ClusterSlots
 from topologies.operations.reshard.keys_in_flight import await_replicated
 from topologies.operations.saving import require_snapshots
+from topologies.remedies import Remedy, advised
 from topologies.servers.key_connection import KeyLink
 from topologies.servers.node_connections import Fleet
-from topologies.stack.inventory import Access
+from topologies.stack.inventory import Access, Inventory
 from topologies.util.progress import Report
+
+
+def has_only_snapshots(inventory: Inventory) -> bool:
+    return inventory.declared.persistence.policy == "rdb"
+
+
+def power_cut_warning(stack: str) -> str:
+    """Name the risk that remains until `save_snapshots` has run."""
+    risk = "warning: with persistence.policy rdb, a power cut before the move ends can lose moved keys of any age"
+    return str(advised(risk, Remedy.CREATE_BACKUP(stack, when="before the move")))
 
 
 def save_snapshots(access: Access, fleet: Fleet, cluster: ClusterSlots, report: Report) -> None:
