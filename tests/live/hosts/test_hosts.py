@@ -8,6 +8,7 @@ import pytest
 from tests.live.docker_hosts import FAILOVER_SECONDS, HOSTS, MOST_LOST, SPEC, Machines, stack_on
 from tests.live.harness import Stack, engine, run_infra
 from tests.live.ledger import Load, lost
+from tests.live.monitored import command
 from tests.waiting import wait_until
 from topologies.errors import ExitCode
 
@@ -87,6 +88,7 @@ def test_the_loss_of_a_host_costs_a_failover_and_the_others_can_be_changed(stack
         stack.wait_healthy(access, BACK_SECONDS)
     missing = lost(access, load.ledger)
     assert len(missing) <= MOST_LOST, f"{len(missing)} of {len(load.ledger.acknowledged)} acknowledged writes are gone"
+    command(stack, "kept", "merge").ok()  # the lost primary may have kept its last writes, which `status` would report
 
 
 def test_primaries_that_have_gathered_on_a_host_are_told_and_spread_again(stack: Stack) -> None:
