@@ -1,7 +1,7 @@
 """`backup create` and `restore` as users run them, next to BGSAVE, restic and the time that a server takes to load.
 
 Rows named "floor" measure what no implementation with the same guarantees can leave out. Those of a backup run on one CPU, as its
-job does for the sake of the clients.
+job does for the sake of the clients. The job also yields to them, so times are taken without a client, like those of the peers.
 """
 
 import json
@@ -23,6 +23,7 @@ from bench.comparison import NEAR_FLOOR, Comparison
 from bench.pulumi_stack import ROOT, PulumiStack, pulumi_stack
 from bench.usage import Usage, measured, resources, seconds
 from topologies.backup.docker_objects import HOME, LOCAL, home_volume, repository_volume
+from topologies.backup.repository.restic import HOST
 from topologies.backup.restore.by_files import OPEN
 from topologies.backup.stack_backups import StackBackups
 from topologies.docker.engine.docker_client import docker_client
@@ -82,13 +83,17 @@ class Measured:
             raise CheckFailed(f"`{' '.join(command)}` ended with {run.returncode}: {said[-2000:]}")
         return Run(json.loads(output), reached, lines)
 
-    def timed(self, script: str, then: str = "true", one_cpu: bool = False) -> float:
+    def timed(self, script: str, one_cpu: bool = False) -> float:
         """Seconds of a shell script, without its container's start. It has the repository, the replica's /data and /out."""
         name = self.stack.name
         volumes = (f"{name}-peer:/out", f"{home_volume(name)}:{HOME}", f"{repository_volume(name)}:{LOCAL}")
         mounts = [word for volume in (*volumes, f"{self.replica.volume}:/data:ro") for word in ("--volume", volume)]
         options = [*mounts, *(("--cpuset-cpus", "0") if one_cpu else ())]
-        return _timed(CLIENT_IMAGE, options, script, then=f"{then}; rm -rf /out/*")
+        return _timed(CLIENT_IMAGE, options, script, then="rm -rf /out/*")
+
+    def empty_repository(self) -> None:
+        """restic stores nothing twice, so each measurement needs this first."""
+        self.timed(f"{RESTIC} forget --host plain --host {HOST} --unsafe-allow-remove-all --prune")
 
     def native_digest_seconds(self) -> float:
         """How long DEBUG DIGEST takes on a plain server that has loaded the replica's snapshot."""
@@ -169,6 +174,9 @@ def compare_backup(rounds: int, scale: float) -> list[Comparison]:
     return [
         Comparison("`backup create`, verified, next to a restore until loaded", "s", seconds(usages["backup"]), loaded, 2.5),
         Comparison("part: storing, next to restic with a file", "s", figures["stored"], figures["restic backup"], NEAR_FLOOR),
+        Comparison(
+            "part: storing beside a client, next to that alone", "s", figures["stored beside a client"], figures["stored"]
+        ),
         Comparison("part: the rest, next to fetching, loading and DEBUG DIGEST", "s", figures["checked"], figures["plain check"]),
         Comparison("floor: restic stores and fetches, a server loads; no digest", "s", figures["backup floor"], loaded),
         Comparison("the same with the server's own DEBUG DIGEST", "s", figures["backup by hand"], loaded),
@@ -204,22 +212,23 @@ def _measure(rounds: int, scale: float) -> tuple[dict[str, tuple[float, ...]], d
     with _stack_with_data(scale) as stack:
         for _ in range(rounds):
             _save_with_plain_tools(stack, figures, usages)
+            _back_up_beside_a_client(stack, figures)
             _back_up_and_restore(stack, figures, usages)
     return {name: tuple(values) for name, values in figures.items()}, usages
 
 
 def _save_with_plain_tools(stack: Measured, figures: dict[str, list[float]], usages: dict[str, list[Usage]]) -> None:
-    """Leaves the repository empty: restic stores nothing twice."""
-    access, empty = stack.stack.access, f"{RESTIC} forget --host {{}} --unsafe-allow-remove-all --prune"
+    access = stack.stack.access
     _settle(access)
     with with_p99(access, figures["quiet p99"]):
         time.sleep(QUIET_SECONDS)
     with with_p99(access, figures["save p99"]), measured(usages["save"]) as save:
         _save(stack)
-    copied = stack.timed("cp /data/dump.rdb /out/copy && sync /out/copy", then=empty.format("redis-topologies"))
+    copied = stack.timed("cp /data/dump.rdb /out/copy && sync /out/copy")
     figures["save and copy"].append(save.seconds + copied)
+    stack.empty_repository()
     store = f"{RESTIC} backup --host plain --compression off /data/dump.rdb"
-    figures["restic backup"].append(stack.timed(store, then=empty.format("plain"), one_cpu=True))
+    figures["restic backup"].append(stack.timed(store, one_cpu=True))
     figures["native digest"].append(stack.native_digest_seconds())
 
 
@@ -234,10 +243,20 @@ def _save(stack: Measured) -> None:
         wait_until("the end of BGSAVE", saving, LONGEST_SECONDS, 0.02)
 
 
+def _back_up_beside_a_client(stack: Measured, figures: dict[str, list[float]]) -> None:
+    access = stack.stack.access
+    stack.empty_repository()
+    _settle(access)
+    with with_p99(access, figures["backup p99"]):
+        backup = stack.command(STORED, "backup", "create")
+    figures["stored beside a client"].append(backup.until_seconds)
+
+
 def _back_up_and_restore(stack: Measured, figures: dict[str, list[float]], usages: dict[str, list[Usage]]) -> None:
     access = stack.stack.access
+    stack.empty_repository()
     _settle(access)
-    with with_p99(access, figures["backup p99"]), measured(usages["backup"]):
+    with measured(usages["backup"]):
         backup = stack.command(STORED, "backup", "create")
     (shard,) = backup.result["shards"]
     figures["megabytes"].append(shard["bytes"] / 1e6)
