@@ -122,8 +122,8 @@ class DeployedStack(FaultMethods):
             journal = run_drills.run_drill(access, request, progress or log.info)
         if journal.interrupted:
             raise KeyboardInterrupt
-        if drill.traits.changes_logins:
-            self._stack.reread()
+        if drill.traits.needs_pulumi:  # it may have updated the stack
+            self._stack.home.forget()
         return report_of(journal, request.directory)
 
     def primary(self, key: str | bytes | None = None) -> str:

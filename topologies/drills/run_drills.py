@@ -5,7 +5,6 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from topologies.drills.definition import Drill
 from topologies.drills.lock import drill_lock
 from topologies.drills.report.files import reserved_folder, save_report
 from topologies.drills.report.journal import Journal
@@ -15,7 +14,7 @@ from topologies.drills.twin import twin_of
 from topologies.errors import ExitCode, InvalidInput, ToolkitError, UsageError
 from topologies.stack.inventory import Access
 from topologies.stack.program_project import SavedStack
-from topologies.stack.stack import DeployedAccess, origin_of
+from topologies.stack.stack import DeployedAccess
 from topologies.util.progress import Report
 
 MAX_ATTEMPTS = 4
@@ -70,7 +69,6 @@ def run_all(
             patience = STEADY_SECONDS_AFTER_REFUSAL if was_refused else STEADY_SECONDS
             results.append(_result_of(access, replace(request, patience_seconds=patience), report_progress))
             finished(results[-1])
-            access = _current_access(access, request.drill)
             if results[-1].is_interrupted:
                 break
     return worst_exit_code(result.exit_code for result in results)
@@ -85,7 +83,7 @@ def worst_exit_code(codes: Iterable[ExitCode]) -> ExitCode:
 
 def _result_of(access: Access, request: DrillRequest, report_progress: Report) -> DrillResult:
     try:
-        return DrillResult(request, journal=run_unlocked(access, request, report_progress))
+        return DrillResult(request, journal=run_unlocked(_current(access), request, report_progress))
     except ToolkitError as error:
         return DrillResult(request, refusal=error)
     except KeyboardInterrupt:
@@ -106,15 +104,15 @@ def run_unlocked(access: Access, request: DrillRequest, report_progress: Report)
                 break
             report_progress(f"{request.drill.name} is run again because the machine stalled: {result.summary}")
             notes = (*notes, f"{EARLIER_RUN}. {result.summary}")
-            own_access = _current_access(own_access, request.drill)
+            own_access = _current(own_access)
         result = result.model_copy(update={"stack": access.inventory.stack})
         save_report(result, request.directory)
         return result
 
 
-def _current_access(access: Access, drill: Drill) -> Access:
-    """The access to a stack after a drill, which may have changed its passwords and certificates."""
-    return origin_of(access).reread() if drill.traits.changes_logins else access
+def _current(access: Access) -> Access:
+    """Read a stack again: an earlier run may have changed its passwords, its certificates or the hosts of its nodes."""
+    return access.origin.reread() if isinstance(access, DeployedAccess) else access
 
 
 @contextlib.contextmanager

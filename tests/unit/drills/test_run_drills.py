@@ -13,7 +13,7 @@ from topologies.drills import run_drills
 from topologies.drills.definition import catalogue, find
 from topologies.drills.run_drills import DrillResult, run_all, run_drill, worst_exit_code
 from topologies.drills.runner import DrillRequest
-from topologies.errors import CheckFailed, ExitCode, InvalidInput, Undetermined, UsageError
+from topologies.errors import CheckFailed, ExitCode, InvalidInput, Undetermined, Unreachable, UsageError
 from topologies.stack.inventory import Access
 from topologies.stack.program_project import SavedOutputs
 
@@ -130,3 +130,26 @@ def test_saved_outputs_refuse_a_fault_that_they_cannot_heal(monkeypatch: pytest.
 def test_a_drill_on_saved_outputs_ends_without_another_update(monkeypatch: pytest.MonkeyPatch, saved: Access) -> None:
     code, _, (order,) = run_with(monkeypatch, journal(ExitCode.OK), access=saved)
     assert (code, order.check_roles) == (ExitCode.OK, False)
+
+
+def test_each_run_begins_with_the_stack_as_the_last_one_left_it(monkeypatch, saved):
+    """`drain-host` moves nodes to other hosts, and a restore that has failed leaves no stack to read."""
+    versions = iter(["moved", "moved again", Unreachable("the stack is not up"), "restored"])
+    ends, seen, found = iter([True, False, False]), [], []
+
+    def reread(_stack):
+        if isinstance(version := next(versions), Unreachable):
+            raise version
+        return saved.model_copy(update={"inventory": saved.inventory.model_copy(update={"stack": version})})
+
+    def runner(access, *_):
+        seen.append(access.inventory.stack)
+        return SimpleNamespace(run=lambda: journal(ExitCode.OK, stalled=next(ends)))
+
+    monkeypatch.setattr(type(saved.origin), "reread", reread)
+    monkeypatch.setattr(run_drills, "DrillRunner", runner)
+    monkeypatch.setattr(run_drills, "save_report", lambda *_: None)
+    monkeypatch.setattr(run_drills, "drill_lock", lambda *_: nullcontext())
+    run_all(saved, [DrillRequest(drill, Path("reports")) for drill in DRILLS[:3]], lambda _: None, found.append)
+    assert seen == ["moved", "moved again", "restored"]
+    assert [result.exit_code for result in found] == [ExitCode.OK, ExitCode.UNREACHABLE, ExitCode.OK]

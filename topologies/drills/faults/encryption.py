@@ -23,7 +23,7 @@ class EnableTls(Fault):
     """Sets `tls: preferred`, then `required`, as in docs/guide/tls.md. Healing reverses the steps."""
 
     declaration = Declaration("enable-tls", kind="switchover")
-    traits = Traits(needs_pulumi=True, changes_logins=True)
+    traits = Traits(needs_pulumi=True)
     no_effects = "nodes were replaced one by one, as planned"
 
     _declared: str | None = None

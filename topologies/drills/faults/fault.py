@@ -66,8 +66,6 @@ class Traits:
     """Injecting or healing it may update the stack."""
     needs_test_disks: bool = False
     """It would harm whatever else is on the disk of the user's stack."""
-    changes_logins: bool = False
-    """It changes passwords, certificates or ports."""
     changes_other_stack: bool = False
     """It changes a second stack, so `run-all` skips it."""
     moves_slots: bool = False

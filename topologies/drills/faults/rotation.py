@@ -38,7 +38,7 @@ class Rotate(Fault):
     That lasts as long as the spec says, but at most `grace_seconds`.
     """
 
-    traits = Traits(needs_pulumi=True, changes_logins=True)
+    traits = Traits(needs_pulumi=True)
 
     _copies: Mapping[str, int] = {}
     _primaries: Mapping[int, str] = {}
