@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from topologies.drills.events import Event, Fault, Phase, Record, Role, Stall, Tally
 from topologies.drills.judge.checker import SinglePassChecker
-from topologies.drills.judge.verdict import SECOND
+from topologies.drills.judge.verdict import SECOND, Verdict
 from topologies.drills.workloads.judgement import Facts, Finding, Interval
 from topologies.drills.workloads.registry import WORKLOADS
 
@@ -79,16 +79,20 @@ class EventCollector(SinglePassChecker):
             tallies = self._tallies[name]
             complete = len(tallies) == self._sides and sum(tallies) == len(events)
             finding = WORKLOADS[name].examine(Facts(events, faults, loss_budget, waits, complete, stopped, self._stalls, outages))
-            details = finding.details
             if not complete:
                 missing = "what was left at the end could not be read"
                 if len(tallies) == self._sides:
                     missing = f"{len(events):,} of {sum(tallies):,} events are there"
-                details = (f"the record is not complete: {missing}", *details)
-            findings.append(
-                replace(finding, complete=complete, details=details, drawing=time_line(events, finding.bad, zero, stopped))
-            )
+                finding = _incomplete(finding, f"the record is not complete: {missing}")
+            findings.append(replace(finding, drawing=time_line(events, finding.bad, zero, stopped)))
         return tuple(findings)
+
+
+def _incomplete(finding: Finding, reason: str) -> Finding:
+    """A judge counts as lost whatever was not read back, so its words stand only where a promise is shown to be broken."""
+    if finding.verdict is Verdict.FALSE:
+        return replace(finding, complete=False, details=(reason, *finding.details))
+    return replace(finding, complete=False, sentence=reason, details=(reason,), bad=())
 
 
 def extend_faults(faults: Iterable[Interval], two_primaries: Sequence[Interval]) -> list[Interval]:

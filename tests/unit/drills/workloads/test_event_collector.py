@@ -46,6 +46,7 @@ def test_what_was_not_read_back_is_not_lost() -> None:
             collector.add(record)
         (finding,) = collector.findings(0.0, False, 0)
         assert finding.verdict is verdict
+        assert ("1 of 1 acknowledged job lost" in finding.sentence) == bool(finding.bad) == (verdict is Verdict.FALSE)
 
 
 def test_events_of_both_sides_are_judged_together() -> None:
