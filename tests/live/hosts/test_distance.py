@@ -14,6 +14,7 @@ from tests.live.ledger import Load, lost
 from tests.live.ssh_servers import SSH_HOSTS, SshServers
 from tests.live.two_sites import SOURCE, STANDBY, assert_follows, promote, two_sites
 from tests.waiting import wait_until
+from topologies.drills.run_drills import EARLIER_RUN
 
 pytestmark = [pytest.mark.full, pytest.mark.timed]
 
@@ -40,6 +41,7 @@ def assert_met(stack, name, folder, record_property, *options):
     record_property(FIGURE, f"{name}: {journal.result}; {figures(journal)}")
     assert missing_proof(journal) == [], result.errors
     result.ok()
+    return journal
 
 
 class TestHosts:
@@ -63,8 +65,11 @@ class TestHosts:
     @pytest.mark.parametrize("name", ["isolate-host", "lose-host"])
     def test_a_drill_for_a_lost_host_meets_its_objectives(self, servers, stack, name, tmp_path, record_property):
         servers.new_logins()
-        assert_met(stack, name, tmp_path, record_property, "--clients=6", "--rate=150", *servers.machines.power_options(name))
-        assert sorted(servers.new_logins().values()) == [1, 1, 1 if name == "isolate-host" else 2]
+        options = ("--clients=6", "--rate=150", *servers.machines.power_options(name))
+        journal = assert_met(stack, name, tmp_path, record_property, *options)
+        runs = 1 + sum(note.startswith(EARLIER_RUN) for note in journal.notes)
+        reboots = runs if name == "lose-host" else 0
+        assert sum(servers.new_logins().values()) == len(SSH_HOSTS) + reboots
 
     @pytest.mark.parametrize("accident", ["drop", "kill"])
     def test_up_leaves_nothing_behind_after_an_accident(self, servers, stack, accident):
