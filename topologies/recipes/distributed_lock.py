@@ -130,22 +130,20 @@ class FencedCounter:
         self._access(name, lease, number)
 
     def _access(self, name: str, lease: Lease, number: int | None) -> int:
-        """After a failover two owners can have the same token; the first that comes keeps the other one out."""
-        self._database.execute("BEGIN IMMEDIATE")
-        try:
-            self._database.execute("INSERT OR IGNORE INTO fenced VALUES (?, 0, 0, '')", (name,))
-            row = self._database.execute("SELECT number, token, owner FROM fenced WHERE name = ?", (name,)).fetchone()
-            if (lease.token, lease.owner) != (row[1], row[2]) and lease.token <= row[1]:
-                raise StaleToken(lease.token, row[1])
-            result = row[0] if number is None else number
-            self._database.execute(
-                "UPDATE fenced SET number = ?, token = ?, owner = ? WHERE name = ?", (result, lease.token, lease.owner, name)
-            )
-        except BaseException:
-            self._database.execute("ROLLBACK")
-            raise
-        self._database.execute("COMMIT")
-        return int(result)
+        """After a failover two owners can have the same token; the first that comes keeps the other one out.
+
+        One statement checks and writes, so that a holder that is paused never keeps the database locked.
+        """
+        changed = self._database.execute(
+            "INSERT INTO fenced VALUES (:name, coalesce(:number, 0), :token, :owner) "
+            "ON CONFLICT (name) DO UPDATE SET number = coalesce(:number, number), token = :token, owner = :owner "
+            "WHERE token < :token OR (token = :token AND owner = :owner)",
+            {"name": name, "number": number, "token": lease.token, "owner": lease.owner},
+        ).rowcount
+        stored, newest = self._database.execute("SELECT number, token FROM fenced WHERE name = ?", (name,)).fetchone()
+        if not changed:
+            raise StaleToken(lease.token, newest)
+        return int(stored)
 
     def close(self) -> None:
         self._database.close()

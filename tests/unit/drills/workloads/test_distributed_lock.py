@@ -2,13 +2,15 @@
 
 from pathlib import Path
 
+import pytest
+
 from tests.unit.drills.workloads.judging import broken, event, judged
 from tests.unit.drills.workloads.test_player import recorded, settings_for
 from topologies.drills.judge.verdict import Verdict
 from topologies.drills.workloads.distributed_lock import LockPlayer, Memory
 from topologies.drills.workloads.player import Instance
 from topologies.recipes import distributed_lock as module
-from topologies.recipes.distributed_lock import FencedCounter, Lease
+from topologies.recipes.distributed_lock import FencedCounter, Lease, StaleToken
 
 FAULT = (5.0, 10.0)
 
@@ -89,3 +91,22 @@ def test_an_instance_that_was_refused_continues_above_the_newest_token_of_the_re
 
 def test_a_lease_that_had_ended_when_its_holder_woke_up_overlaps_nothing() -> None:
     assert judged("lock", [event("hold", "a", 18, 19), event("hold", "a", 18.5, 18.5, actor=2)]).verdict is Verdict.TRUE
+
+
+def test_the_resource_refuses_older_tokens_and_a_second_owner_of_the_same_one(tmp_path):
+    resource, first, second = FencedCounter(tmp_path / "numbers.sqlite"), Lease("first", 5, 0.0), Lease("second", 6, 0.0)
+    assert resource.read("a", first) == 0
+    resource.write("a", first, 7)
+    assert resource.read("a", second) == 7
+    for stale in (first, Lease("twin", 6, 0.0)):
+        with pytest.raises(StaleToken) as refusal:
+            resource.write("a", stale, 8)
+        assert refusal.value.newest == 6
+    assert (resource.read("a", second), resource.read("b", first)) == (7, 0)
+
+
+def test_a_holder_that_is_paused_between_two_statements_locks_nobody_out(tmp_path):
+    resource, in_transaction = FencedCounter(tmp_path / "numbers.sqlite"), []
+    resource._database.set_trace_callback(lambda _statement: in_transaction.append(resource._database.in_transaction))
+    resource.write("a", Lease("first", 1, 0.0), 1)
+    assert set(in_transaction) == {False}
