@@ -235,11 +235,11 @@ class TestCluster(Applications):
 class TestReplication(Playing):
     topology = "replication"
 
-    @pytest.mark.parametrize("drill", ["crash-takeover", "hang-takeover"])
     def test_careful_uses_find_the_replica_that_was_promoted_by_hand(
-        self, stack: Stack, drill: str, tmp_path: Path, record_property: Any
+        self, stack: Stack, tmp_path: Path, record_property: Any
     ) -> None:
-        found = self.play(stack, drill, RECIPES, tmp_path, record_property)
+        """A hung primary closes no connection, so this is harder than a crash."""
+        found = self.play(stack, "hang-takeover", RECIPES, tmp_path, record_property)
         assert [f"{use.name}: {use.sentence}" for use in found.values() if use.verdict != "true"] == []
 
 

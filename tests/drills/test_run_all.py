@@ -1,6 +1,6 @@
 """Every drill that fits the default stack of a topology meets the default objectives there.
 
-A drill that test_catalogue.py runs on the same topology is left out. test_one_stack.py has the failovers on Valkey.
+A drill that test_catalogue.py runs on the same topology is left out, and so are the failovers of Sentinel in test_one_stack.py.
 """
 
 from collections.abc import Callable, Iterator
@@ -13,6 +13,7 @@ from tests.conftest import FIGURE
 from tests.drills.drilling import FAST, drill, journal_of, json_of, run_drill
 from tests.drills.places import PLACES
 from tests.drills.proof import SECONDS_PER_DRILL, figures, missing_proof
+from tests.drills.test_one_stack import IN_A_ROW
 from tests.live.harness import ROOT, Stack, throw_away_stack
 from tests.unit.observations import inventory_of
 from topologies.drills.definition import catalogue
@@ -27,7 +28,7 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     """One test for each drill that fits the stack of a class."""
     if "drill_name" in metafunc.fixturenames:
         inventory = inventory_of(metafunc.cls.topology)
-        covered = PLACES[metafunc.cls.topology].drills
+        covered = (*PLACES[metafunc.cls.topology].drills, *metafunc.cls.elsewhere)
         fitting = [name for name, definition in catalogue().items() if definition.misfit(inventory) is None]
         metafunc.parametrize("drill_name", [name for name in fitting if name not in covered])
 
@@ -36,6 +37,7 @@ class EveryDrill:
     """Subclassed by each topology."""
 
     topology: ClassVar[Topology]
+    elsewhere = ()
 
     @pytest.fixture(scope="class")
     @classmethod
@@ -64,6 +66,7 @@ class EveryDrill:
 @pytest.mark.full
 class TestSentinel(EveryDrill):
     topology = "sentinel"
+    elsewhere = IN_A_ROW
 
 
 @pytest.mark.full
