@@ -48,7 +48,7 @@ class ClientThread(threading.Thread):
     """
 
     def __init__(self, settings: ClientSettings, lane: LaneSettings, phase: float) -> None:
-        """`phase` (0 to 1) shifts the plan, so that not all clients send at the same moment."""
+        """`phase` (0 to 1) shifts the plan, so that not all clients send or reconnect at the same moment."""
         super().__init__(name=f"client-{lane.client}", daemon=True)
         self._settings = settings
         self.lane = lane
@@ -139,7 +139,7 @@ class ClientThread(threading.Thread):
         if renewal is not None and is_due:
             self._settings, self._renewal = renewal[1], None
             self._node_names |= names_of(self._settings)
-        if is_due or (every and self.lane.client % 2 and self._operation % every == 0):
+        if is_due or (every and self.lane.client % 2 and (self._operation + int(self._phase * every)) % every == 0):
             self._disconnect()
 
     def _disconnect(self) -> None:

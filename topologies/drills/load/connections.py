@@ -3,7 +3,7 @@
 import socket
 import ssl
 from functools import partial
-from typing import Any
+from typing import Any, ClassVar
 
 import redis
 from redis.cluster import ClusterNode
@@ -74,12 +74,26 @@ class _MappedSentinel(Sentinel):
         return reachable_address(self.settings, host, port)
 
 
+class _LoadCluster(MappedCluster):
+    """Asks for the table of commands once per process. redis-py asks for each new client.
+
+    All clients share one interpreter. Parsing those tables and collecting their garbage stops it for as long as an outage.
+    """
+
+    _commands: ClassVar[dict[str, Any]] = {}
+
+    def command(self, **options: Any) -> Any:
+        if not self._commands:
+            self._commands.update(super().command(**options))
+        return dict(self._commands)
+
+
 def connect(settings: ClientSettings, **options: Any) -> Client:
     """A client that can run single commands. `options` go to redis-py. Raises redis.RedisError if nobody answers."""
     options = {**_options(settings), **options}
     if settings.discovery == "cluster":
         try:
-            return MappedCluster(
+            return _LoadCluster(
                 startup_nodes=[_ClusterNode(node.host, node.port) for node in settings.nodes],
                 require_full_coverage=False,
                 dynamic_startup_nodes=settings.external is None,  # else the addresses of nodes would replace the name

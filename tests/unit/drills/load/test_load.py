@@ -25,6 +25,7 @@ from topologies.drills.history import parse
 from topologies.drills.load.client_agent import ClientAgent
 from topologies.drills.load.client_containers import ClientContainer
 from topologies.drills.load.client_thread import ClientThread, content_of, key_of, newest_value
+from topologies.drills.load.connections import _LoadCluster
 from topologies.drills.load.final_read import compare_chunk
 from topologies.drills.load.heartbeat import Heartbeat
 from topologies.drills.load.launcher import ClientProcess, LoadFailed, start_process, synchronise
@@ -222,8 +223,8 @@ class Server:
         """Nothing to close."""
 
 
-def run_client(settings: ClientSettings, server: Server, seconds: float) -> list[Record]:
-    client = ClientThread(settings, LANE, 0.0)
+def run_client(settings: ClientSettings, server: Server, seconds: float, phase: float = 0.0) -> list[Record]:
+    client = ClientThread(settings, LANE, phase)
     client._client = server
     client.declare(0)
     client.stop = StopAfter(server.clock, seconds)
@@ -283,6 +284,22 @@ def test_in_a_closed_loop_a_slow_server_makes_clients_slower_and_no_request_is_l
     assert max(op.late for op in found) == 0
     planned = [op.start - op.late for op in found]
     assert min(later - earlier for earlier, later in pairwise(planned)) >= 5_000_000, "it does not catch up"
+
+
+@pytest.mark.parametrize(("phase", "after"), [(0.0, [0, 20, 40]), (0.25, [15, 35])])
+def test_clients_take_turns_to_reconnect(phase, after) -> None:
+    server, writes_before = Server(), []
+    server.close = lambda: writes_before.append(len(server.calls) - 1)
+    with patch("topologies.drills.load.connections.connect", return_value=server):
+        run_client(with_(rate=100.0, reconnect_every=20), server, 0.5, phase)
+    assert writes_before == after
+
+
+def test_cluster_clients_share_one_table_of_commands() -> None:
+    clients = [_LoadCluster.__new__(_LoadCluster) for _ in range(3)]
+    with patch.dict(_LoadCluster._commands), patch.object(redis.RedisCluster, "command", return_value={"xadd": {}}) as asked:
+        assert [client.command() for client in clients] == [{"xadd": {}}] * 3
+    assert asked.call_count == 1
 
 
 def test_numbers_are_reserved_ahead_of_their_use() -> None:
