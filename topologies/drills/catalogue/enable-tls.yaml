@@ -6,6 +6,7 @@ alerts: []   # planned work raises no alert
 hits: all
 load: {rate: 1000, closed_loop: true, reconnect_every: 100, timeout_seconds: 2, patience_seconds: 10, requests: 35000}
 per_topology:
+  cluster: {objectives: {unavailable: {switchover: 2}}}   # all nodes are replaced twice: the limit of rolling-restart each time
   standalone:   # the only node restarts for its new port, twice: on the way to TLS and on the way back
     kind: stop
     load: {reconnect_every: 100, timeout_seconds: 2}
