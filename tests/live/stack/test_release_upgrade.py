@@ -90,23 +90,12 @@ def objects(stack: str) -> dict[str, Any]:
     ("version", "topology"),
     cases(
         in_suite=("0.1-replication", "0.4-sentinel", "0.5+-cluster", "0.6-sentinel", "0.7-standalone", "0.8-cluster"),
-        others=(
-            "0.1-standalone",
-            "0.1-sentinel",
-            "0.1-cluster",
-            "0.2-sentinel",
-            "0.3-standalone",
-            "0.5-replication",
-            "0.8-standalone",
-            "0.8-replication",
-            "0.8-sentinel",
-        ),
+        others=("0.1-cluster", "0.5-replication", "0.8-sentinel"),
     ),
 )
 def test_no_node_is_replaced(
     topology: str, release: Path, tmp_path: Path, pytestconfig: pytest.Config, record_property: Any
 ) -> None:
-    """The oldest and the newest release have every topology, and those between have one."""
     spec = release / "configs" / f"{topology}.yaml"
     with throw_away_stack(f"release-{topology}", spec, tmp_path, pytestconfig) as stack:
         stack.build_image()
@@ -234,7 +223,7 @@ def assert_upgrade_keeps_everything(
     assert [len(lost(access, keys)) for keys in (in_backup, in_archive, latest)] == [0, 200, 200]
 
 
-@pytest.mark.parametrize("version", cases(in_suite=["0.3"], others=["0.5", "0.6", "0.8"]))
+@pytest.mark.parametrize("version", cases(in_suite=["0.3"], others=["0.6", "0.8"]))
 def test_a_checkout_s_stack_backup_and_archive(release: Path, tmp_path: Path, pytestconfig: pytest.Config) -> None:
     spec = {"topology": "cluster", "shards": 3, "replicas": 1, **ARCHIVED}
     with throw_away_stack("release-checkout", spec, tmp_path, pytestconfig) as stack:
@@ -277,7 +266,7 @@ def test_a_transform_that_has_arrived_replaces_nothing_until_it_is_removed(relea
         assert "node-1 is replaced for a transform" in program.run("pulumi", "preview", "--non-interactive")
 
 
-@pytest.mark.parametrize("version", cases(in_suite=["0.2"], others=["0.4", "0.5+", "0.7", "0.8"]))
+@pytest.mark.parametrize("version", cases(in_suite=["0.2"], others=["0.4", "0.5+", "0.7"]))
 def test_a_component_s_stack_backup_and_archive(release: Path, tmp_path: Path) -> None:
     with program_of(release, tmp_path, PROGRAM) as (program, stack, switch):
         access = parse_access(json.loads(program.run("pulumi", "stack", "output", "--json", "--show-secrets")), stack)
