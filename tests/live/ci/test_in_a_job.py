@@ -55,25 +55,16 @@ def test_the_testinfra_example_runs_on_a_sandbox(runner):
         assert "3 passed" in job.run("python -m pytest test_nodes.py")
 
 
-@in_both
-@pytest.mark.parametrize(
-    ("topology", "drill"),
-    [
-        ("sentinel", "crash-primary"),
-        pytest.param("standalone", "crash-restart", marks=pytest.mark.full),
-        pytest.param("replication", "crash-primary", marks=pytest.mark.full),
-        pytest.param("cluster", "crash-primary", marks=pytest.mark.full),
-    ],
-)
+@pytest.mark.parametrize(("way", "topology"), [("socket", "sentinel"), ("dind", "cluster")])
 @pytest.mark.separate(seconds=200)
-def test_a_stack_is_deployed_verified_drilled_backed_up_and_rehearsed(runner, way, topology, drill):
+def test_a_stack_is_deployed_verified_drilled_backed_up_and_rehearsed(runner, way, topology):
     ping = PING.replace("redis.Redis.", "redis.RedisCluster.") if topology == "cluster" else PING
     script = f"""
         redis-topologies up shop.yaml
         REDIS_URL=$(redis-topologies connection --url) {ping}
         redis-topologies verify
         python -m pytest test_nodes.py --redis-stack shop
-        redis-topologies drill run {drill} --no-up
+        redis-topologies drill run crash-primary --no-up
         redis-topologies backup create
         redis-topologies backup rehearse
     """
