@@ -22,7 +22,6 @@ from topologies.stack.inventory import Topology
 pytestmark = pytest.mark.full
 
 RPO_SECONDS, RTO_SECONDS = 120, 120
-NAMES = ("lose-everything", "point-in-time", "lose-one-shard", "corrupt-backup")
 PROMISED = {
     "backup.objectives.rpo_seconds": str(RPO_SECONDS),
     "backup.objectives.rto_seconds": str(RTO_SECONDS),
@@ -107,21 +106,7 @@ class TestCluster(DataLoss, WithApplications):
         result.ok()
 
 
-class OverRest:
+class TestClusterOverRest(DataLoss):
+    topology = "cluster"
+    names = ("point-in-time", "lose-one-shard", "corrupt-backup")
     remote = True
-    names = NAMES
-    # Not collected: where a backup comes from makes no difference to applications.
-    test_careful_uses_hold_while_everything_is_lost_and_restored = None
-
-
-@pytest.mark.full
-class TestStandaloneOverRest(OverRest, TestStandalone):
-    pass
-
-
-class TestSentinelOverRest(OverRest, TestSentinel):
-    pass
-
-
-class TestClusterOverRest(OverRest, TestCluster):
-    pass

@@ -1,4 +1,4 @@
-"""The drills that lose data, on three Docker hosts. The release suite runs only one of them there (places.py)."""
+"""The drills that lose data, on three Docker hosts. The release suite runs one more there (places.py)."""
 
 import pytest
 
@@ -20,7 +20,7 @@ def stack(tmp_path_factory, pytestconfig):
         yield made
 
 
-@pytest.mark.parametrize("name", PLACES["backups"].drills)
+@pytest.mark.parametrize("name", [name for name in PLACES["backups"].drills if name not in PLACES["restarts"].drills])
 def test_drill(stack, name, tmp_path, record_property):
     result = run_drill(stack, name, tmp_path, "--no-up", "--clients", "6", "--rate", "150", seconds=SECONDS_PER_DRILL)
     journal = journal_of(result, tmp_path)

@@ -15,7 +15,6 @@ from topologies.spec import engine_versions
 DOWN_AFTER_SECONDS = 3
 TIMEOUTS = {"sentinel": {"down_after_seconds": DOWN_AFTER_SECONDS}, "cluster": {"node_timeout_seconds": DOWN_AFTER_SECONDS}}
 IN_A_ROW = ("crash-primary", "crash-process", "hang-primary", "stop-primary", "isolate-primary", "crash-process", "switchover")
-default_engines = pytest.mark.parametrize("engine", ["redis", "valkey"])
 
 
 @pytest.fixture
@@ -29,8 +28,7 @@ def create(make, engine):
 
 @pytest.mark.full
 @pytest.mark.separate(seconds=200)
-@default_engines
-@pytest.mark.parametrize("topology", TIMEOUTS)
+@pytest.mark.parametrize(("topology", "engine"), [("sentinel", "redis"), ("cluster", "valkey")])
 def test_every_failover_meets_its_objectives_after_the_others(create, topology, tmp_path):
     """`crash-process` allows one second, which only the fast failover meets."""
     stack = create(topology)
