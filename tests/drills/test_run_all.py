@@ -1,6 +1,6 @@
 """Every drill that fits the default stack of a topology meets the default objectives there.
 
-A drill that test_catalogue.py runs on the same topology is left out, and so are the failovers of Sentinel in test_one_stack.py.
+A drill that test_catalogue.py runs on the same topology is left out, and so are those that a class names as run `elsewhere`.
 """
 
 from collections.abc import Callable, Iterator
@@ -20,6 +20,8 @@ from topologies.drills.definition import catalogue
 from topologies.stack.inventory import Topology
 
 UP_SECONDS = 60
+WITHOUT_FAILOVER = ("slow-link", "lossy-link", "slow-consumer")
+"""They change no role, and run on a standalone and on a cluster."""
 
 Record = Callable[[str, object], None]
 
@@ -33,11 +35,10 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
         metafunc.parametrize("drill_name", [name for name in fitting if name not in covered])
 
 
-class EveryDrill:
+class DefaultStack:
     """Subclassed by each topology."""
 
     topology: ClassVar[Topology]
-    elsewhere = ()
 
     @pytest.fixture(scope="class")
     @classmethod
@@ -50,6 +51,10 @@ class EveryDrill:
             made.up().ok()
             made.wait_healthy(made.access(), UP_SECONDS)
             yield made
+
+
+class EveryDrill(DefaultStack):
+    elsewhere = ()
 
     def test_it_passes(self, stack: Stack, drill_name: str, tmp_path: Path, record_property: Record) -> None:
         result = run_drill(stack, drill_name, tmp_path, seconds=SECONDS_PER_DRILL)
@@ -66,21 +71,23 @@ class EveryDrill:
 @pytest.mark.full
 class TestSentinel(EveryDrill):
     topology = "sentinel"
-    elsewhere = IN_A_ROW
+    elsewhere = (*IN_A_ROW, *WITHOUT_FAILOVER, "rotate-passwords")  # test_one_stack.py, test_rotation.py
 
 
 @pytest.mark.full
 class TestCluster(EveryDrill):
     topology = "cluster"
+    elsewhere = ("rotate-passwords",)  # test_rotation.py
 
 
 @pytest.mark.full
 class TestReplication(EveryDrill):
     topology = "replication"
+    elsewhere = (*WITHOUT_FAILOVER, "rotate-passwords")  # test_catalogue.py, with TLS
 
 
 @pytest.mark.full
-class TestStandalone(EveryDrill):
+class TestStandalone(DefaultStack):
     topology = "standalone"
 
     def test_a_drill_is_repeated(self, stack: Stack, tmp_path: Path) -> None:
