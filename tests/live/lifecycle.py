@@ -1,6 +1,6 @@
 """What every topology has to go through, in the order of a stack's life; a class of `test_*.py` names topology and engine.
 
-The stack of a class is reused from test to test. Each test leaves it as declared; one that finds it otherwise says so.
+The stack of a class is reused from test to test. The first that needs it brings it up, and each leaves it as declared.
 """
 
 import time
@@ -57,6 +57,8 @@ class Lifecycle:
 
     @pytest.fixture
     def access(self, stack: Stack) -> Access:
+        if not stack.containers():
+            stack.up().ok()
         return stack.access()
 
     @pytest.fixture
@@ -79,12 +81,14 @@ class Lifecycle:
             password = access.credentials.password(user)
             assert password not in exported + shown + stored, f"the password of {user} stands in the clear"
 
+    @pytest.mark.usefixtures("access")
     def test_the_suite_of_make_verify_is_green(self, stack: Stack, figure: Callable[[str], None]) -> None:
         result, counts = run_infra(stack)
         result.ok()
         assert counts.passed > 40 and counts.others == 0, counts
         figure(f"verify {counts.passed} passed in {result.seconds:.1f} s")
 
+    @pytest.mark.usefixtures("access")
     def test_a_second_preview_and_a_second_up_change_nothing(self, stack: Stack, figure: Callable[[str], None]) -> None:
         stack.preview("--expect-no-changes").ok()
         again = stack.up("--expect-no-changes").ok()
