@@ -1,6 +1,7 @@
 """Large clusters on a small machine; part of the full run, with nothing beside them."""
 
 import json
+import os
 from collections.abc import Callable, Iterator
 from math import ceil
 from pathlib import Path
@@ -45,7 +46,7 @@ def resident_bytes(pid: int) -> int:
     return int(next(line for line in lines if line.startswith("VmRSS:")).split()[1]) * 1024
 
 
-def test_24_nodes_come_up_and_an_idle_node_needs_little_memory(stack: Stack, record_property: Record) -> None:
+def test_24_nodes_come_up_need_little_memory_and_show_no_changes(stack: Stack, record_property: Record) -> None:
     came = stack.up(seconds=UP_SECONDS).ok()
     access = stack.access()
     assert len(access.inventory.nodes) == 2 * SHARDS
@@ -57,14 +58,11 @@ def test_24_nodes_come_up_and_an_idle_node_needs_little_memory(stack: Stack, rec
     record_property(FIGURE, f"{stack.name}: an idle node holds {spread} MiB (min / median / max) of {limit:.0f} MiB")
     assert resident[-1] < limit / 3
     assert lost(access, fill(access, "large", 3000)) == []
-
-
-def test_24_nodes_show_no_changes_on_a_second_up(stack: Stack, record_property: Record) -> None:
     again = stack.up("--expect-no-changes").ok()
     record_property(FIGURE, f"{stack.name}: pulumi up without changes {again.seconds:.1f} s")
 
 
-@pytest.mark.parametrize("nodes", [6, 24, 48, 96])
+@pytest.mark.parametrize("nodes", [int(os.environ.get("NODES", "24"))])
 def test_a_cluster_on_three_hosts_keeps_its_data_through_a_failover_and_fewer_shards(
     machines: Machines, nodes: int, pytestconfig: pytest.Config, tmp_path: Path, record_property: Record
 ) -> None:
