@@ -11,7 +11,7 @@ from tests.live.contents import contents, fill_all_types
 from tests.live.harness import Stack, build_image, throw_away_stack
 from tests.live.ledger import wait_until_durable
 from tests.live.migrating import migrate
-from tests.live.official_layout import MODULE, official_image
+from tests.live.official_layout import MODULE, official_image, require_registry
 from tests.live.other_engine import other_engine
 from tests.live.plain_source import plain_source
 from tests.smoke.checks import HANG_SECONDS, assert_verified
@@ -136,6 +136,7 @@ def test_the_whole_life_on_docker_28_in_the_official_layout_with_a_module(tmp_pa
     needed = ("redis-8.0", "redis-8.8", "client")
     for name in needed:
         build_image(name)
+    require_registry()  # the other engine's network has no way to a package mirror
     with (
         other_engine("containerd", [image for name in needed for image in images_of(name)]),
         official_image(tmp_path / "old", "8.0", has_module=True) as old,
