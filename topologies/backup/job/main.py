@@ -44,6 +44,7 @@ from topologies.backup.repository.catalogue import BackupEntry
 from topologies.backup.repository.exported_key import export_key, import_key
 from topologies.backup.repository.home import BEGUN, BackupHome
 from topologies.backup.repository.manifest import Manifest
+from topologies.backup.repository.restic import NoRepository
 from topologies.backup.repository.stale_locks import job_is_alive, remove_abandoned_locks
 from topologies.backup.repository.suspect_backups import explain_suspect, shrinkage, trusted
 from topologies.backup.restore.exchange_files import exchange
@@ -51,6 +52,7 @@ from topologies.backup.restore.read_files import read_files
 from topologies.data.append_only_rewrite import rewrite_in_place
 from topologies.data.scratch_content import SNAPSHOT
 from topologies.errors import Busy, CheckFailed, ExitCode, ToolkitError, Unreachable
+from topologies.remedies import Remedy
 from topologies.stack.inventory import Access
 from topologies.util.byte_sizes import format_bytes
 from topologies.util.plural import plural
@@ -271,10 +273,12 @@ def do_last_rehearsal(job: JobContext, _request: protocol.LastRehearsal) -> floa
 def do_list_archives(job: JobContext, _request: protocol.ListArchives) -> dict[str, list[NodeArchive]]:
     job.require_password()
     repository = archive_repository(job)
-    return {
-        owner: list(ArchiveRepository(repository, job.stack, owner).load().archives.values())
-        for owner in owners(repository, job.stack)
-    }
+    try:
+        found = owners(repository, job.stack)
+    except NoRepository:
+        missing = f"there is no archive at {repository.place} yet; with backup.point_in_time, the backup agent creates it"
+        raise NoRepository(missing, Remedy.STATUS(when="to see what it is doing")) from None
+    return {owner: list(ArchiveRepository(repository, job.stack, owner).load().archives.values()) for owner in found}
 
 
 def do_extract_moment(job: JobContext, request: protocol.ExtractMoment) -> None:

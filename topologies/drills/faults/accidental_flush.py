@@ -41,11 +41,21 @@ class Flush(Fault):
         self._await_in_archive(max(self._seconds()))
 
     def _await_in_archive(self, second: int) -> None:
-        wait_for(
-            f"second {second} in the archive",
-            lambda: "archived" if self._last_archived_second() >= second else None,
-            ARCHIVE_SECONDS,
-        )
+        """An archive that cannot be read is waited for too: on a new stack, the agent may not have created it yet."""
+        unreadable = ""
+
+        def archived() -> str | None:
+            nonlocal unreadable
+            try:
+                last, unreadable = self._last_archived_second(), ""
+            except FaultFailed as error:
+                last, unreadable = 0, f"; {error}"
+            return "archived" if last >= second else None
+
+        try:
+            wait_for(f"second {second} in the archive", archived, ARCHIVE_SECONDS)
+        except FaultFailed as error:
+            raise FaultFailed(f"{error}{unreadable}") from None
 
     def _last_archived_second(self) -> int:
         return max((high for _, high in run_script(origin_of(self.access), "archive", "ranges")["all"]), default=0)

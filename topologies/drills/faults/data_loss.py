@@ -20,6 +20,8 @@ from topologies.util.plural import plural
 
 SCRIPT_SECONDS = 900.0
 LAST_LINES = 6
+JSON_ERROR = '{"error":'
+"""Begins the line that repeats a command's error for programs."""
 DAMAGE_MESSAGES = ("damaged", "not what was stored")
 
 
@@ -36,7 +38,7 @@ def run_script(stack: Stack, name: str, *arguments: str) -> Any:
     except subprocess.TimeoutExpired:
         raise FaultFailed(f"`{shown}` did not end within {SCRIPT_SECONDS:g} s") from None
     if result.returncode != 0:
-        lines = [line.strip() for line in result.stderr.splitlines() if line.strip()]
+        lines = [line.strip() for line in result.stderr.splitlines() if line.strip() and not line.startswith(JSON_ERROR)]
         raise FaultFailed(f"`{shown}` ended with {result.returncode}: {' '.join(lines[-LAST_LINES:]) or 'without a message'}")
     return json.loads(result.stdout)
 

@@ -2,6 +2,7 @@
 
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
@@ -92,6 +93,18 @@ def test_a_flush_waits_until_the_archive_has_what_is_there(monkeypatch: pytest.M
         flush.prepare()
     archived.append([901, 1001])
     flush.prepare()
+
+
+def test_a_flush_waits_for_an_archive_that_does_not_exist_yet(monkeypatch):
+    stack = inventory("cluster")
+    flush = accidental_flush.Flush(Scene(Access(inventory=stack, credentials=Credentials(passwords={}))), stack.nodes)
+    missing = FaultFailed("there is no archive yet")
+    monkeypatch.setattr(flush, "_seconds", lambda: [1000])
+    monkeypatch.setattr(flush, "_last_archived_second", Mock(side_effect=[missing, 1000, missing]))
+    flush.prepare()
+    monkeypatch.setattr(accidental_flush, "ARCHIVE_SECONDS", 0.0)
+    with pytest.raises(FaultFailed, match="not seen within 0 s; there is no archive yet"):
+        flush.prepare()
 
 
 COMPARED = Comparison(differences=(), compared=7, left_out=0, certain=True)
