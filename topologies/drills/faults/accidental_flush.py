@@ -49,13 +49,13 @@ class Flush(Fault):
             try:
                 last, unreadable = self._last_archived_second(), ""
             except FaultFailed as error:
-                last, unreadable = 0, f"; {error}"
+                last, unreadable = 0, f"; {error!s}"
             return "archived" if last >= second else None
 
         try:
             wait_for(f"second {second} in the archive", archived, ARCHIVE_SECONDS)
         except FaultFailed as error:
-            raise FaultFailed(f"{error}{unreadable}") from None
+            raise FaultFailed(f"{error!s}{unreadable}") from None
 
     def _last_archived_second(self) -> int:
         return max((high for _, high in run_script(origin_of(self.access), "archive", "ranges")["all"]), default=0)
