@@ -56,6 +56,19 @@ def stacks(
         yield made[0], made[1]
 
 
+@pytest.fixture(scope="module")
+def failover(stacks: tuple[Stack, Stack], receiver: WebServer) -> float:
+    """Kills the primary of the first stack, and returns the time at which it had a successor."""
+    stack = stacks[0]
+    access = stack.access()
+    wait_until("all metrics", lambda: missing_nodes(stack), SCRAPE_SECONDS, 1)
+    (primary,) = (name for name, role in roles(access).items() if role == "primary")
+    assert not receiver.alerts
+    stack.container(primary).kill()
+    stack.wait_promoted(access, primary, UP_SECONDS)
+    return time.monotonic()
+
+
 def test_every_node_of_every_stack_is_watched_and_nothing_is_wrong(stacks: tuple[Stack, Stack]) -> None:
     wait_until("all metrics", lambda: "".join(map(missing_nodes, stacks)), SCRAPE_SECONDS, 1)
     for stack in stacks:
@@ -92,22 +105,17 @@ def test_a_stack_leaves_and_the_other_is_still_watched(stacks: tuple[Stack, Stac
 
 
 @pytest.mark.timed
-def test_a_failover_is_reported_within_seconds(stacks: tuple[Stack, Stack], receiver: WebServer) -> None:
-    stack = stacks[0]
-    access = stack.access()
-    (primary,) = (name for name, role in roles(access).items() if role == "primary")
-    assert not receiver.alerts
-    stack.container(primary).kill()
-    stack.wait_promoted(access, primary, UP_SECONDS)
-    promoted = time.monotonic()
+def test_a_failover_is_reported_within_seconds(failover: float, receiver: WebServer) -> None:
     wait_until("the alert", lambda: "" if "RedisFailover" in receiver.alerts else "none", 2 * ALERT_SECONDS)
-    assert receiver.alerts["RedisFailover"] - promoted < ALERT_SECONDS
+    assert receiver.alerts["RedisFailover"] - failover < ALERT_SECONDS
 
 
+@pytest.mark.usefixtures("failover")
 def test_the_alert_comes_by_mail_too(mail_server: MailServer) -> None:
     wait_until("the mail", lambda: "" if any("RedisFailover" in mail for mail in mail_server.mails) else "none", 30)
 
 
+@pytest.mark.usefixtures("failover")
 def test_every_panel_of_the_dashboards_has_data(stacks: tuple[Stack, Stack]) -> None:
     """After a failover and a backup; the phases of a drill are noted as a drill does."""
     stack = stacks[0]
