@@ -69,6 +69,10 @@ has_a_place() {
     esac
 }
 
+# Returns when a replica is connected, or after 10 s. One client asks all that time: with TLS, new clients every second on all nodes
+# of a new cluster would take the processors that its start needs.
+await_replica() { reply_seconds=20 ask monitor 127.0.0.1 "$PORT" -e -r 20 -i 0.5 INFO replication | grep -q '^slave[0-9]'; }
+
 # Runs beside the server until the delay is as declared. Convergence sets it sooner (topologies/operations/converge/cluster.py).
 withhold_copies() {
     while alive; do
@@ -77,5 +81,6 @@ withhold_copies() {
             [0-9]*) return 0 ;;
         esac
         sleep 1
+        await_replica
     done
 }
