@@ -21,6 +21,8 @@ LARGE_KEY_TIMEOUTS = Timeouts(connect_seconds=2.0, command_seconds=30.0)
 """For connections that carry keys: a server that moves a large key answers late."""
 LEAVING_TIMEOUTS = Timeouts(connect_seconds=10.0, command_seconds=30.0)
 """A node that the cluster has just forgotten is busy: it opens its link to every other node again."""
+SETTINGS_TIMEOUTS = Timeouts(connect_seconds=10.0, command_seconds=15.0)
+"""For the steps of `up` that ask only once. They follow the full syncs of a new stack, which keep a small machine busy."""
 SNAPSHOT_TIMEOUTS = Timeouts(connect_seconds=5.0, command_seconds=60.0)
 """While a server prepares its snapshot it sends a newline from time to time; longer silence means that it hangs."""
 LOADING_TIMEOUTS = Timeouts(connect_seconds=5.0, command_seconds=120.0)

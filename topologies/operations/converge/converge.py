@@ -32,6 +32,7 @@ from topologies.operations.converge.standby_roles import decide_standby
 from topologies.remedies import Message, Remedy, advised, joined
 from topologies.servers.closed_for_restore import backup_to_come
 from topologies.servers.node_connections import FREE_PORT, Fleet
+from topologies.servers.timeouts import SETTINGS_TIMEOUTS
 from topologies.stack.inventory import Access, Inventory
 from topologies.util import real_time as time
 from topologies.util.progress import Report
@@ -115,8 +116,9 @@ def converge(
         complete = restore_logins_and_addresses(access, fleet, report)
         step_down_if_replaced(fleet, access, report)
         changes, observation = reach_shape(fleet, access, report, seconds, gone, check=check)
-        changes += [] if complete else restore_users(access, fleet, report)
-        settled = settle_parameters(access, fleet, observation, report)
+        with Fleet(access, timeouts=SETTINGS_TIMEOUTS) as patient:
+            changes += [] if complete else restore_users(access, patient, report)
+            settled = settle_parameters(access, patient, observation, report)
         observation = _await_sound(fleet, access, observe_fleet(fleet, access.inventory) if settled else observation, report)
         refusals = try_writes(fleet, observation)
     await_endpoints(access, report)
