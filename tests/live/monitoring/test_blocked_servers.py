@@ -67,7 +67,12 @@ def await_alerts(receiver: WebServer, *names: str, meanwhile: Callable[[], objec
         meanwhile()
         return ", ".join(sorted(set(names) - set(receiver.alerts)))
 
-    wait_until("the alerts", missing, ALERT_SECONDS, 1)
+    try:
+        wait_until("the alerts", missing, ALERT_SECONDS, 1)
+    except AssertionError:  # shows whether the metrics, the rule or the delivery failed
+        print(*query('{__name__=~"ALERTS|up|redis_memory_max_bytes", job!="roles"}[10m]'), sep="\n")
+        print(engine().containers.get(image.CONTAINER).logs(tail=100).decode(errors="replace"))
+        raise
 
 
 @contextmanager
