@@ -97,12 +97,14 @@ def _rows(engine: str, ours: Side, peer: Side, floors: list[float], empty_p99s: 
     """`empty_p99s` is what a change of owner alone costs clients: every node writes its cluster file and waits for the disk."""
     way, speed, p99 = ("atomically", 10, None) if ENGINES[engine] else ("key by key", 4, 1.5)
     name = f"moving slots {way} on {engine}"
+    higher_p99s = tuple(max(pair) for pair in zip(peer.p99s, empty_p99s, strict=True))
     return [
         Comparison(f"{name}, next to redis-cli", "keys/s", tuple(ours.speeds), tuple(peer.speeds), speed, more_is_better=True),
         Comparison(f"{name}: p99 of clients", "ms", tuple(ours.p99s), tuple(peer.p99s), p99),
         Comparison(f"{name}: floor, the servers' copying alone", "keys/s", tuple(floors), tuple(peer.speeds)),
         Comparison(f"{name}, next to that floor", "keys/s", tuple(ours.speeds), tuple(floors), more_is_better=True),
         Comparison(f"{name}: floor, p99 while empty slots move", "ms", tuple(empty_p99s), tuple(peer.p99s)),
+        Comparison(f"{name}: p99, next to that floor or redis-cli", "ms", tuple(ours.p99s), higher_p99s),
         Comparison(f"{name}: CPU time", "µs/key", tuple(ours.cpu_microseconds), tuple(peer.cpu_microseconds)),
         Comparison(f"{name}: peak memory", "MB", tuple(ours.megabytes)),
     ]
