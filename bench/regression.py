@@ -23,7 +23,7 @@ WORST_ROUNDS: Mapping[str, Mapping[float, float]] = {
     "moving slots key by key on redis-8.0, next to that floor": {1: 0.43},
     "moving slots key by key on redis-8.0: p99, next to that floor or redis-cli": {1: 1.97, 10: 3.62},
     "moving slots key by key on valkey-8.1, next to that floor": {1: 0.45},
-    "moving slots key by key on valkey-8.1: p99, next to that floor or redis-cli": {1: 1.97, 10: 4.07},
+    "moving slots key by key on valkey-8.1: p99 of clients": {1: 4.36, 10: 4.07},
     "moving slots atomically on redis-8.8, next to redis-cli": {1: 19.8, 10: 13.9},
     "moving slots atomically on valkey-9.1, next to redis-cli": {1: 12.9, 10: 7.82},
     "migrating small values": {1: 1.31, 10: 1.19},
@@ -32,7 +32,7 @@ WORST_ROUNDS: Mapping[str, Mapping[float, float]] = {
     # Another row of the same work has the record.
     "reboot: no writes, next to the floor": {},
     **{f"moving slots key by key on {engine}, next to redis-cli": {} for engine in ("redis-8.0", "valkey-8.1")},
-    **{f"moving slots key by key on {engine}: p99 of clients": {} for engine in ("redis-8.0", "valkey-8.1")},
+    "moving slots key by key on redis-8.0: p99 of clients": {},
     # These miss their target, and no ratio is on record.
     **{f"p99 of the source's clients, {kind} values, next to that before": {} for kind in ("small", "large", "mixed")},
 }
