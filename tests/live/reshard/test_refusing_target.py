@@ -6,6 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, nullcontext, suppress
 
 import pytest
+from redis.crc import key_slot
 
 from tests.live.ledger import fill, wait_until_durable
 from tests.live.movers import assert_whole, look, stored
@@ -15,6 +16,7 @@ from topologies.errors import ExitCode, ToolkitError, Unreachable
 from topologies.health.diagnosing.problems import shape_problems
 from topologies.health.observing.observation import observe_stack
 from topologies.operations.reshard import key_mover
+from topologies.operations.reshard.lease import KEY as JOURNAL
 from topologies.operations.reshard.move_slots import carry_out, resume
 from topologies.operations.reshard.proposal import propose
 from topologies.operations.switchover import switchover
@@ -45,10 +47,13 @@ def keys(access):
 
 @pytest.fixture
 def ends(stack, access, keys):
-    """A source and a target in a healthy cluster. Afterwards, every key must be there."""
+    """A source, and a target without the journal, in a healthy cluster with even shares. Afterwards, every key must be there."""
     stack.wait_healthy(access, 60)
+    carry_out(access, propose(access))
     wait_until_durable(access)
-    yield look(access).primaries[:2]
+    live = look(access)
+    source, *others = live.primaries
+    yield source, next(name for name in others if name != live.owners[key_slot(JOURNAL.encode())])
     assert keys - set(stored(access, assert_whole(access))) == set()
 
 
@@ -173,8 +178,13 @@ def test_a_move_that_ends_failover_warns_and_is_a_problem_until_it_is_undone(sta
     for name in live.shard_of["node-3-1"].replicas + live.shard_of["node-3-1"].primaries:  # as `redis-cli` leaves such a shard
         ask(access, name, "CLUSTER", "REPLICATE", live.node_id(live.owners[0]))
     await_working_nodes(access)
-    stack.script("reshard").ok().says("becomes the primary of shard 3 again")
+    with parameter(access, list(live.views), NEEDED, 1):
+        stack.script("reshard").ok().says("becomes the primary of shard 3 again")
+        assert {ask(access, name, "CONFIG", "GET", NEEDED)[1] for name in live.views} == {"1"}
     stack.wait_healthy(access, 30)
+    wait_until_durable(access)
+    # DBSIZE leaves out the keys of other shards' slots.
+    assert ask(access, "node-3-1", "INFO", "keyspace") == ask(access, "node-3-2", "INFO", "keyspace")
 
 
 def test_a_replica_that_has_become_a_primary_gets_no_slots_and_gives_away_those_that_it_has(stack, access, ends):

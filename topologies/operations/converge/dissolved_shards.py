@@ -5,12 +5,13 @@ The cluster does that to a primary that gives its last slot away, for example th
 
 from topologies.errors import CheckFailed
 from topologies.health.diagnosing.problems import shape_problems
-from topologies.health.observing.observation import Observation, observe_fleet
+from topologies.health.observing.observation import MIN_REPLICAS, Observation, observe_fleet
 from topologies.health.observing.shards import live_shard_of, live_shards
 from topologies.operations.converge.converge import reach_shape
 from topologies.operations.converge.return_to_shards import return_spare_replicas
 from topologies.remedies import Remedy
-from topologies.servers.node_connections import Fleet
+from topologies.servers.node_connections import Fleet, Link
+from topologies.servers.replies import pairs, text
 from topologies.stack.inventory import Access, Inventory
 from topologies.util.progress import Report
 
@@ -27,6 +28,18 @@ def spare_replica(observation: Observation, inventory: Inventory, shard: int) ->
         if node.shard == shard and node.name in replicas and len(replicas) > inventory.replicas:
             return node.name
     return None
+
+
+def _make_empty_primary(replica: Link) -> None:
+    """A reset empties the server, but neither its append-only file nor its replication stream.
+
+    Without the FLUSHALL, another replica of its former primary would resume from it, and keep all keys of that shard.
+    """
+    replica.ensure_ours()
+    needed = text(pairs(replica.ask("CONFIG", "GET", MIN_REPLICAS))[MIN_REPLICAS])
+    # A soft reset would keep the id of the shard that it leaves. A node that was promoted meanwhile refuses any reset.
+    replica.ask("CLUSTER", "RESET", "HARD")
+    replica.ask_all([("CONFIG", "SET", MIN_REPLICAS, 0), ("FLUSHALL",), ("CONFIG", "SET", MIN_REPLICAS, needed)])
 
 
 def refound_shards(access: Access, report: Report) -> None:
@@ -46,8 +59,7 @@ def refound_shards(access: Access, report: Report) -> None:
                     Remedy.SPREAD(inventory.stack, when="to return replicas to their shards"),
                 )
             report(f"{name}, a spare replica, becomes the primary of shard {shard} again")
-            fleet.links[name].ensure_ours()
-            fleet.links[name].ask("CLUSTER", "RESET", "HARD")  # a soft reset would keep the id of the shard that it leaves
+            _make_empty_primary(fleet.links[name])
             _, observation = reach_shape(fleet, access, report)
             return_spare_replicas(access, observation, report)
             observation = observe_fleet(fleet, inventory)
