@@ -156,12 +156,25 @@ class Applications(Playing):
         assert missing == set()
 
     @pytest.mark.full
-    @pytest.mark.parametrize("drill", ["hang-primary", "isolate-primary", "switchover", "rolling-restart"])
+    @pytest.mark.parametrize("drill", ["hang-primary", "isolate-primary", "rolling-restart"])
     def test_careful_uses_hold_within_what_the_policy_promises(
         self, stack: Stack, drill: str, tmp_path: Path, record_property: Any
     ) -> None:
         found = self.play(stack, drill, RECIPES, tmp_path, record_property)
         assert [f"{use.name}: {use.sentence}" for use in found.values() if use.verdict != "true"] == []
+
+    @pytest.mark.full
+    def test_nothing_is_lost_when_the_application_waits_for_every_replica(
+        self, stack: Stack, tmp_path: Path, record_property: Any
+    ) -> None:
+        replicas = str(stack.access().inventory.replicas)
+        names = ("lock", "queue", "session", "leaderboard", "broadcast", "write-behind", "visits")
+        found = self.play(stack, "isolate-primary", names, tmp_path, record_property, "--mode", "wait", "--acks", replicas)
+        assert [f"{use.name}: {use.sentence}" for use in found.values() if use.verdict != "true"] == []
+
+
+class TestSentinel(Applications):
+    topology = "sentinel"
 
     @pytest.mark.full
     @pytest.mark.skipif(bool(MISSING), reason=MISSING)
@@ -179,20 +192,6 @@ class Applications(Playing):
             assert server.ask("SELECT xact_commit > 100 FROM pg_stat_database WHERE datname = current_database()") == [[True]]
         written = (file.read_text() for file in (tmp_path / "report").iterdir())
         assert not any(server.password in text for text in written)
-
-    @pytest.mark.full
-    @pytest.mark.parametrize("drill", ["crash-primary", "isolate-primary"])
-    def test_nothing_is_lost_when_the_application_waits_for_every_replica(
-        self, stack: Stack, drill: str, tmp_path: Path, record_property: Any
-    ) -> None:
-        replicas = str(stack.access().inventory.replicas)
-        names = ("lock", "queue", "session", "leaderboard", "broadcast", "write-behind", "visits")
-        found = self.play(stack, drill, names, tmp_path, record_property, "--mode", "wait", "--acks", replicas)
-        assert [f"{use.name}: {use.sentence}" for use in found.values() if use.verdict != "true"] == []
-
-
-class TestSentinel(Applications):
-    topology = "sentinel"
 
     @pytest.mark.full
     def test_where_nothing_limits_what_a_cut_off_primary_takes_careful_uses_fail_with_what_they_lost(

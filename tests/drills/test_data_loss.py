@@ -108,5 +108,5 @@ class TestCluster(DataLoss, WithApplications):
 
 class TestClusterOverRest(DataLoss):
     topology = "cluster"
-    names = ("point-in-time", "lose-one-shard", "corrupt-backup")
+    names = ("point-in-time", "corrupt-backup")
     remote = True

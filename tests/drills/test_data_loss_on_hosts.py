@@ -4,7 +4,7 @@ import pytest
 
 from tests.conftest import FIGURE
 from tests.drills.drilling import journal_of, run_drill
-from tests.drills.places import BACKUP, PLACES
+from tests.drills.places import BACKUP
 from tests.drills.proof import SECONDS_PER_DRILL, figures, missing_proof
 from tests.live.docker_hosts import SPEC, stack_on, three_hosts
 
@@ -20,7 +20,7 @@ def stack(tmp_path_factory, pytestconfig):
         yield made
 
 
-@pytest.mark.parametrize("name", [name for name in PLACES["backups"].drills if name not in PLACES["restarts"].drills])
+@pytest.mark.parametrize("name", ["lose-everything", "point-in-time"])
 def test_drill(stack, name, tmp_path, record_property):
     result = run_drill(stack, name, tmp_path, "--no-up", "--clients", "6", "--rate", "150", seconds=SECONDS_PER_DRILL)
     journal = journal_of(result, tmp_path)

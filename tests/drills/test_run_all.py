@@ -71,7 +71,12 @@ class EveryDrill(DefaultStack):
 @pytest.mark.full
 class TestSentinel(EveryDrill):
     topology = "sentinel"
-    elsewhere = (*IN_A_ROW, *WITHOUT_FAILOVER, "rotate-passwords")  # test_one_stack.py, test_rotation.py
+    elsewhere = (
+        *IN_A_ROW,  # test_one_stack.py
+        *WITHOUT_FAILOVER,
+        "rotate-passwords",  # test_rotation.py
+        *("crash-replica", "fill-disk", "replace-node"),  # they change no role either, and run with plain replication
+    )
 
 
 @pytest.mark.full

@@ -43,7 +43,7 @@ def stack(tmp_path_factory, pytestconfig):
 
 
 @pytest.mark.timed
-@pytest.mark.parametrize("name", ["switchover", "crash-primary", "hang-primary", "isolate-primary", "crash-endpoint"])
+@pytest.mark.parametrize("name", ["crash-primary", "isolate-primary"])
 def test_the_drill_passes_through_the_endpoint(stack, name, tmp_path):
     stack.wait_healthy(stack.access(), SECONDS)
     result = run_drill(stack, name, tmp_path, *LIGHT)

@@ -1,16 +1,10 @@
-"""The lifecycle tests with TLS on each engine besides the default one, and on each topology at least once."""
+"""The lifecycle tests with TLS on the oldest Redis and on Valkey. test_whole_life.py runs on every tested engine."""
 
 import pytest
 
 from tests.live.lifecycle import Lifecycle
 
-LIVES = (
-    ("sentinel", "redis", "7.0"),
-    ("standalone", "redis", "7.4"),
-    ("replication", "redis", "8.0"),
-    ("cluster", "valkey", "8.1"),
-    ("replication", "valkey", "9.1"),
-)
+LIVES = (("sentinel", "redis", "7.0"), ("cluster", "valkey", "8.1"), ("replication", "valkey", "9.1"))
 SAME_ON_EVERY_ENGINE = (
     "test_a_container_removed_by_hand_is_made_again_with_its_data",
     "test_destroy_leaves_nothing_when_the_spec_says_delete",

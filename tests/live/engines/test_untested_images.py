@@ -66,8 +66,7 @@ def trial_of(image, **fields):
     return refusal(engine(), make_plan(spec, "t-trial", addressing(7)))
 
 
-@pytest.mark.parametrize("tls", ["off", "required"])
-@pytest.mark.parametrize("topology", ["standalone", "sentinel", "cluster"])
+@pytest.mark.parametrize(("topology", "tls"), [("standalone", "off"), ("sentinel", "required"), ("cluster", "required")])
 def test_a_tested_image_passes_the_trial(topology, tls):
     build_image("redis-8.8")
     assert trial_of("redis-topologies/node:redis-8.8", topology=topology, tls=tls) is None

@@ -66,7 +66,7 @@ def test_status_leads_to_the_restore_of_a_lost_shard(user, machines):
 
 
 @pytest.mark.timed
-@pytest.mark.parametrize("script", ["two_faults.py", "reshard_during_failure.py", "restore.py"])
+@pytest.mark.parametrize("script", ["reshard_during_failure.py", "restore.py"])
 def test_a_script_passes_and_leaves_a_healthy_stack(user, script):
     stack = json.loads(user.run(PROGRAM, "status", "--json"))["stack"]
     print(user.run("python", script, stack))

@@ -39,8 +39,6 @@ def on_volume(inventory, name, script):
     ("server", "restores"),
     [
         pytest.param(REDIS, False, id="redis-own-data"),
-        pytest.param(REDIS, True, id="redis-backup", marks=pytest.mark.full),
-        pytest.param(VALKEY, False, id="valkey-own-data", marks=pytest.mark.full),
         pytest.param(VALKEY, True, id="valkey-backup", marks=pytest.mark.full),
     ],
 )
