@@ -19,7 +19,8 @@ from tests.live.ci.runners import (
     shop_spec,
 )
 from tests.live.ci_jobs import EXAMPLES, IMAGES
-from tests.live.harness import fresh_name
+from tests.live.harness import engine, fresh_name
+from topologies.backup.docker_objects import home_volume
 
 pytestmark = [pytest.mark.live, pytest.mark.release]
 
@@ -144,6 +145,8 @@ def test_a_backup_into_the_workspace_of_a_job_gives_a_warning(shared, shop, tmp_
     with_cached_plugins(shop)
     commit(shop, {**gitlab_files((EXAMPLES / "gitlab.yml").read_text(), script=script), "cache.yaml": yaml.safe_dump(spec)})
     done = run_gitlab(shared, shop, {**WITH_PULUMI, "PULUMI_HOME": "$CI_PROJECT_DIR/.cache/pulumi"})
+    for stack in set(re.findall(r"\bsandbox-[0-9a-f]{8}\b", done.log)):  # the password of its backups outlives a stack
+        engine().volumes.get(home_volume(stack)).remove()
     assert done.code == 0
     assert f"warning: backup.repository is {work}/backups, but the Docker host does not share" in done.log
     assert any((work / "backups/snapshots").iterdir())
