@@ -140,7 +140,7 @@ def test_a_flushall_is_undone_from_the_repository_alone(stack: Stack) -> None:
     wait_archived(stack, servers_second(access))  # the agent begins some seconds after the stack
     second, ledger = moment_of(access, "before")
     flush(access)
-    after = fill(access, "after", 100)
+    after = fill(access, "after-the-flush", 100)
     wait_archived(stack, servers_second(access))
     stack.script("status").ok().says("archived from")
     stack.script("restore", "--at", str(second - 100_000), "--replace").failed(69).says("the archive has")
@@ -311,7 +311,10 @@ def test_a_check_looks_at_the_archive_too(stack: Stack, server: RestServer | Non
     stack.script("backup", "check", "--read-data").failed(10).says("ok archive: its repository is sound and holds every second")
     if server:
         return
-    in_repository(stack, "cd /repository/point-in-time/data && mkdir /tmp/data && cp -a . /tmp/data && rm */*")
-    stack.script("backup", "check").failed(10).says(
-        f"BAD archive: the repository at volume {repository_volume(stack.name)}/point-in-time is damaged"
-    )
+    in_repository(stack, "cd /repository/point-in-time/data && cp -a . /repository/saved && rm */*")
+    try:
+        stack.script("backup", "check").failed(10).says(
+            f"BAD archive: the repository at volume {repository_volume(stack.name)}/point-in-time is damaged"
+        )
+    finally:
+        in_repository(stack, "cp -a /repository/saved/. /repository/point-in-time/data && rm -r /repository/saved")

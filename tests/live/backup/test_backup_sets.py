@@ -27,7 +27,7 @@ SPEC: dict[str, Any] = {
 }
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def stack(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
     with throw_away_stack("sets", SPEC, tmp_path_factory.mktemp("sets"), request.config) as made:
         made.up().ok()

@@ -51,9 +51,10 @@ def test_renewed_keys_and_fields_survive_a_late_restore_of_a_second(stack):
 def test_prune_does_not_claim_what_the_repository_has_refused(stack):
     for _ in range(2):
         stack.script("backup", "create", "--no-digest").ok()
+    before = listed(stack)
     refused = stack.script("backup", "prune").failed(69).says("did not delete", "append-only")
     assert "removed" not in refused.output
-    assert len(listed(stack)) == 2
+    assert [row["id"] for row in listed(stack)] == [row["id"] for row in before] != []
 
 
 def test_verify_says_what_it_has_compared(stack):

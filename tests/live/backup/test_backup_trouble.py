@@ -42,10 +42,14 @@ def stack(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFacto
 def access(stack: Stack) -> Access:
     access = stack.access()
     fill(access, "kept", 500)
+    stack.script("backup", "create").ok()
     return access
 
 
-def test_a_repository_with_another_password_is_not_written_to(stack: Stack, access: Access, tmp_path: Any) -> None:
+def test_a_repository_with_another_password_is_not_written_to(make, tmp_path: Any) -> None:
+    stack = make(SPEC)
+    access = stack.access()
+    fill(access, "kept", 500)
     follow(Remedy.CREATE_BACKUP, stack.script("restore").failed(69).says("has no backup yet"), stack.env).ok()
     key = tmp_path / "key"
     key.write_text(stack.script("backup", "export-key", text=PASSPHRASE).ok().output)
@@ -237,28 +241,24 @@ def test_a_backup_of_a_newer_engine_is_refused_and_the_target_keeps_what_it_has(
 
 
 def test_a_target_with_too_little_disk_is_refused_and_keeps_what_it_has(
-    stack: Stack, access: Access, request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
+    make, request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
 ) -> None:
-    client: Any = application_client(access, user="admin")
-    for number in range(40):
-        client.set(f"noise:{number}", os.urandom(1 << 19))
-    try:
-        stack.script("backup", "create").ok()
-        with throw_away_stack("small", SPEC, tmp_path_factory.mktemp("small"), request.config) as target:
-            options = {"type": "tmpfs", "device": "tmpfs", "o": f"size={ROOM},mode=1777"}
-            labels = {f"{LABEL}.stack": target.name, f"{LABEL}.owner": target.owner}
-            engine().volumes.create(f"redis-{target.name}-node-1-data", driver="local", driver_opts=options, labels=labels)
-            target.up().ok()
-            mine = fill(target.access(), "mine", 50)
-            command = [sys.executable, "scripts/restore.py", "--stack", stack.name, "--to", target.name, "--replace"]
-            run(command, target.env).failed(69).says("node-1: 2", "MiB of disk space are needed", "nothing was replaced")
-            assert lost(target.access(), mine) == []
-            assert target.container("node-1").attrs["State"]["Running"]
-            target.script("status").ok()
-    finally:
+    stack = make(SPEC)
+    with application_client(stack.access(), user="admin") as client:
         for number in range(40):
-            client.delete(f"noise:{number}")
-        client.close()
+            client.set(f"noise:{number}", os.urandom(1 << 19))
+    stack.script("backup", "create").ok()
+    with throw_away_stack("small", SPEC, tmp_path_factory.mktemp("small"), request.config) as target:
+        options = {"type": "tmpfs", "device": "tmpfs", "o": f"size={ROOM},mode=1777"}
+        labels = {f"{LABEL}.stack": target.name, f"{LABEL}.owner": target.owner}
+        engine().volumes.create(f"redis-{target.name}-node-1-data", driver="local", driver_opts=options, labels=labels)
+        target.up().ok()
+        mine = fill(target.access(), "mine", 50)
+        command = [sys.executable, "scripts/restore.py", "--stack", stack.name, "--to", target.name, "--replace"]
+        run(command, target.env).failed(69).says("node-1: 2", "MiB of disk space are needed", "nothing was replaced")
+        assert lost(target.access(), mine) == []
+        assert target.container("node-1").attrs["State"]["Running"]
+        target.script("status").ok()
 
 
 AHEAD = """

@@ -46,14 +46,12 @@ def copy(stack: Stack) -> Iterator[Stack]:
         kept.unlink(missing_ok=True)
 
 
-def test_a_rehearsal_is_run_when_it_is_due_and_status_says_when(stack: Stack) -> None:
+def test_a_rehearsal_is_run_when_it_is_due_and_one_that_fails_turns_the_stack_red(stack: Stack) -> None:
     stack.script("status").ok().says("rehearsal due 20")
     stack.script("backup", "rehearse", "--if-due").ok().says("was rehearsed")
     stack.script("backup", "rehearse", "--if-due").ok().says("no rehearsal is due before")
     stack.script("status").ok().says("rehearsal due 20")
 
-
-def test_a_rehearsal_that_fails_turns_the_stack_red_and_leaves_nothing_behind(stack: Stack) -> None:
     in_repository(stack, "mv /repository/data /repository/away; mkdir /repository/data")
     try:
         stack.script("backup", "rehearse").failed(10).says("the rehearsal of backup", "failed")

@@ -94,7 +94,15 @@ def test_a_restore_starts_a_stopped_replica(stack: Stack, moment: tuple[int, Any
 
 def test_a_node_that_stops_before_the_closing_leaves_the_stack_open(stack: Stack, moment: tuple[int, Any]) -> None:
     later = fill(stack.access(), "more", 50)
-    code, text = restore_until(stack, "loading 1 snapshot", lambda _: stack.container("node-2").stop(), "--at", str(moment[0]))
+
+    def stop_replica(restore):
+        restore.send_signal(signal.SIGSTOP)  # a container that is still stopping gives another exit code
+        try:
+            stack.container("node-2").stop()
+        finally:
+            restore.send_signal(signal.SIGCONT)
+
+    code, text = restore_until(stack, "loading 1 snapshot", stop_replica, "--at", str(moment[0]))
     assert (code, "node-2" in text) == (10, True)
     assert lost(stack.access(), later) == []
     restart(stack)
@@ -128,7 +136,7 @@ def test_a_restore_by_files_that_is_interrupted_goes_on(stack: Stack) -> None:
     access = stack.access()
     before = fill(access, "kept", 50)
     stack.script("backup", "create").ok()
-    later = fill(access, "more", 50)
+    later = fill(access, "after-the-backup", 50)
     stack.script("restore").failed(64).says("--accept-loss")
     assert lost(access, later) == []
     code, _ = restore_until(stack, "exchanging the files", interrupt)

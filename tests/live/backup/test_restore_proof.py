@@ -8,6 +8,7 @@ from contextlib import ExitStack
 import pytest
 
 from bench.backups import backups_of
+from tests.live.backup.test_archive_agent import flush
 from tests.live.backup.test_restore_closing import closed_volumes, restore_until
 from tests.live.harness import engine, throw_away_stack
 from tests.live.ledger import fill, lost, wait_until_durable
@@ -38,8 +39,9 @@ def stack(request, tmp_path_factory):
         yield made
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def backed_up(stack):
+    flush(stack.access())
     ledger = fill(stack.access(), "kept", 50)
     stack.script("backup", "create").ok()
     return ledger
