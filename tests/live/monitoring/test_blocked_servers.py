@@ -32,13 +32,13 @@ SLOW_LOADING = {"key-load-delay": 50_000, "loading-process-events-interval-bytes
 """50 ms for each key, and answers in between."""
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def receiver() -> Iterator[WebServer]:
     with serving(WebServer(bridge_address())) as server:
         yield server
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def stack(receiver: WebServer, tmp_path_factory: pytest.TempPathFactory, pytestconfig: pytest.Config) -> Iterator[Stack]:
     build_image("monitoring")
     spec = {
@@ -51,10 +51,9 @@ def stack(receiver: WebServer, tmp_path_factory: pytest.TempPathFactory, pytestc
 
 
 @pytest.fixture
-def link(stack: Stack, receiver: WebServer) -> Iterator[Link]:
-    """An open connection to the node, which the exporter reaches. What arrived in earlier tests is forgotten."""
+def link(stack: Stack) -> Iterator[Link]:
+    """An open connection to the node, which the exporter reaches."""
     wait_until("all metrics", lambda: missing_nodes(stack), 2 * SCRAPE_SECONDS, 1)
-    receiver.requests.clear()
     access = stack.access()
     opened = Link(access, access.inventory.nodes[0])
     opened.ask("PING")
@@ -135,14 +134,12 @@ def test_a_leak_of_connections_hides_no_alert(stack: Stack, link: Link, receiver
 
 
 def test_a_full_server_is_reported_by_monitoring_that_starts_later(stack: Stack, link: Link, receiver: WebServer) -> None:
-    usual = stack.access().inventory.parameters["data"]["maxclients"]
     link.ask("CONFIG", "SET", "maxclients", 1)
     container = engine().containers.get(image.CONTAINER)
     container.restart()
     alert = f'ALERTS{{stack="{stack.name}", alertname="RedisConnectionsRejected", cause="maxclients"}}'
     wait_until("the alert", lambda: "" if query(alert) else "none", ALERT_SECONDS, 1)
     await_alerts(receiver, "RedisConnectionsRejected")
-    link.ask("CONFIG", "SET", "maxclients", usual)
 
 
 @pytest.mark.release
@@ -181,8 +178,6 @@ def test_a_primary_that_loads_for_long_is_reported(stack: Stack, link: Link, rec
     in_background(link, "DEBUG", "RELOAD")
     await_alerts(receiver, "RedisPrimaryLoading")
     stack.script("status").failed(ExitCode.MISSED).says("still loading its data")
-    stack.container(link.node.name).restart(timeout=0)
-    await_health(stack)  # the metrics, which the next test waits for, may be older than the restart
 
 
 @pytest.mark.release

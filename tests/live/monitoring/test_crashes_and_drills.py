@@ -1,6 +1,6 @@
 """Crashes that no application notices reach a person, drills check their alerts, and alerts end only with their cause.
 
-The tests share one stack, and run in this order. They restart the monitoring container, which all stacks share.
+The monitoring container, which all stacks share, is restarted.
 """
 
 import json
@@ -29,13 +29,13 @@ pytestmark = [pytest.mark.full, pytest.mark.release]
 ALERT_SECONDS = 240
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def receiver() -> Iterator[WebServer]:
     with serving(WebServer()) as server:
         yield server
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def stack(receiver: WebServer, tmp_path_factory: pytest.TempPathFactory, pytestconfig: pytest.Config) -> Iterator[Stack]:
     build_image("monitoring")
     spec = {
@@ -55,7 +55,7 @@ def await_status(receiver: WebServer, status: str, *names: str) -> None:
     wait_until(f"alerts to be {status}", others, ALERT_SECONDS, 1)
 
 
-def test_a_crash_that_the_failover_hides_is_reported_with_its_runbook(stack: Stack, receiver: WebServer) -> None:
+def check_a_crash_that_the_failover_hides_is_reported_with_its_runbook(stack: Stack, receiver: WebServer) -> None:
     assert "RedisNodeCrashed" not in firing(stack.name)
     assert alerts_check(stack, "crash-process") == "RedisNodeCrashed fired in time"
     await_status(receiver, "firing", "RedisNodeCrashed")
@@ -64,17 +64,17 @@ def test_a_crash_that_the_failover_hides_is_reported_with_its_runbook(stack: Sta
     assert f'id="{url.fragment}"' in ask(url.path)
 
 
-def test_a_primary_that_is_replaced_while_monitoring_still_reaches_it_is_reported(stack: Stack) -> None:
+def check_a_primary_that_is_replaced_while_monitoring_still_reaches_it_is_reported(stack: Stack) -> None:
     assert alerts_check(stack, "isolate-primary") == "RedisFailover fired in time"
     assert command(stack, "kept", "list").code == 0, "the drill has removed the files with its own lost writes"
 
 
-def test_a_full_endpoint_is_reported(stack: Stack, receiver: WebServer) -> None:
+def check_a_full_endpoint_is_reported(stack: Stack, receiver: WebServer) -> None:
     with leak((stack.access().inventory.endpoints[0].address, 6379)):
         await_status(receiver, "firing", "RedisEndpointFull")
 
 
-def test_alerts_outlast_missing_metrics_and_a_restart_of_monitoring(stack: Stack, receiver: WebServer) -> None:
+def check_alerts_outlast_missing_metrics_and_a_restart_of_monitoring(stack: Stack, receiver: WebServer) -> None:
     access = stack.access()
     keeper, looping = (name for name, role in roles(access).items() if role == "replica")
     (endpoint,) = (engine().containers.get(entry.container) for entry in access.inventory.endpoints)
@@ -112,9 +112,17 @@ def test_alerts_outlast_missing_metrics_and_a_restart_of_monitoring(stack: Stack
     assert [folder["node"] for folder in listed if folder["verdict"] != "covered"] == [keeper]
 
 
-def test_a_drill_holds_its_fault_until_the_alert_fires(stack: Stack, receiver: WebServer) -> None:
+def check_a_drill_holds_its_fault_until_the_alert_fires(stack: Stack, receiver: WebServer) -> None:
     assert alerts_check(stack, "lose-majority") == "RedisSentinelsWithoutQuorum fired in time"
     await_status(receiver, "resolved", "RedisSentinelsWithoutQuorum", "RedisKeptFiles")
+
+
+def test_the_alerts_of_a_stack_through_crashes_and_drills(stack, receiver):
+    check_a_crash_that_the_failover_hides_is_reported_with_its_runbook(stack, receiver)
+    check_a_primary_that_is_replaced_while_monitoring_still_reaches_it_is_reported(stack)
+    check_a_full_endpoint_is_reported(stack, receiver)
+    check_alerts_outlast_missing_metrics_and_a_restart_of_monitoring(stack, receiver)
+    check_a_drill_holds_its_fault_until_the_alert_fires(stack, receiver)
 
 
 def test_a_sync_that_never_ends_and_a_receiver_that_refuses_the_alert_are_reported(tmp_path, pytestconfig) -> None:

@@ -25,19 +25,19 @@ from topologies.monitoring.targets import backup_targets
 ALERT_SECONDS = 5
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def receiver() -> Iterator[WebServer]:
     with serving(WebServer()) as server:
         yield server
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def mail_server() -> Iterator[MailServer]:
     with serving(MailServer()) as server:
         yield server
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def stacks(
     receiver: WebServer, mail_server: MailServer, tmp_path_factory: pytest.TempPathFactory, pytestconfig: pytest.Config
 ) -> Iterator[tuple[Stack, Stack]]:
@@ -56,8 +56,7 @@ def stacks(
         yield made[0], made[1]
 
 
-@pytest.fixture(scope="module")
-def failover(stacks: tuple[Stack, Stack], receiver: WebServer) -> float:
+def fail_over(stacks: tuple[Stack, Stack], receiver: WebServer) -> float:
     """Kills the primary of the first stack, and returns the time at which it had a successor."""
     stack = stacks[0]
     access = stack.access()
@@ -69,14 +68,13 @@ def failover(stacks: tuple[Stack, Stack], receiver: WebServer) -> float:
     return time.monotonic()
 
 
-def test_every_node_of_every_stack_is_watched_and_nothing_is_wrong(stacks: tuple[Stack, Stack]) -> None:
+def check_every_node_of_every_stack_is_watched_and_nothing_is_wrong(stacks: tuple[Stack, Stack]) -> None:
     wait_until("all metrics", lambda: "".join(map(missing_nodes, stacks)), SCRAPE_SECONDS, 1)
     for stack in stacks:
         assert not firing(stack.name)
 
 
-@pytest.mark.skipif(not shutil.which("chromium"), reason="chromium is not installed")
-def test_the_page_shows_every_stack_in_a_browser(stacks: tuple[Stack, Stack], tmp_path: Path) -> None:
+def check_the_page_shows_every_stack_in_a_browser(stacks: tuple[Stack, Stack], tmp_path: Path) -> None:
     shown = page_in_browser(tmp_path)
     for stack in stacks:
         section = shown.partition(f'data-stack="{stack.name}"')[2].partition("</section>")[0]
@@ -84,7 +82,7 @@ def test_the_page_shows_every_stack_in_a_browser(stacks: tuple[Stack, Stack], tm
         assert ">down<" not in section
 
 
-def test_nobody_else_can_read_the_passwords(stacks: tuple[Stack, Stack]) -> None:
+def check_nobody_else_can_read_the_passwords(stacks: tuple[Stack, Stack]) -> None:
     password = stacks[0].access().credentials.password("monitor")
     container = engine().containers.get(image.CONTAINER)
     assert password not in json.dumps([container.attrs, container.top()])
@@ -92,7 +90,7 @@ def test_nobody_else_can_read_the_passwords(stacks: tuple[Stack, Stack]) -> None
     assert password not in ask("/api/v1/status/config") + ask("/api/v1/targets") + ask("/api/v1/status/flags")
 
 
-def test_a_stack_leaves_and_the_other_is_still_watched(stacks: tuple[Stack, Stack]) -> None:
+def check_a_stack_leaves_and_the_other_is_still_watched(stacks: tuple[Stack, Stack]) -> None:
     stays, leaves = stacks
     before = [container.id for container in leaves.containers()]
     leaves.write_spec({"topology": "standalone", **{name: value for name, value in SMALL.items() if name != "monitoring"}})
@@ -104,19 +102,11 @@ def test_a_stack_leaves_and_the_other_is_still_watched(stacks: tuple[Stack, Stac
     assert not missing_nodes(stays)
 
 
-@pytest.mark.timed
-def test_a_failover_is_reported_within_seconds(failover: float, receiver: WebServer) -> None:
-    wait_until("the alert", lambda: "" if "RedisFailover" in receiver.alerts else "none", 2 * ALERT_SECONDS)
-    assert receiver.alerts["RedisFailover"] - failover < ALERT_SECONDS
-
-
-@pytest.mark.usefixtures("failover")
-def test_the_alert_comes_by_mail_too(mail_server: MailServer) -> None:
+def check_the_alert_comes_by_mail_too(mail_server: MailServer) -> None:
     wait_until("the mail", lambda: "" if any("RedisFailover" in mail for mail in mail_server.mails) else "none", 30)
 
 
-@pytest.mark.usefixtures("failover")
-def test_every_panel_of_the_dashboards_has_data(stacks: tuple[Stack, Stack]) -> None:
+def check_every_panel_of_the_dashboards_has_data(stacks: tuple[Stack, Stack]) -> None:
     """After a failover and a backup; the phases of a drill are noted as a drill does."""
     stack = stacks[0]
     stack.script("backup", "create", "--no-digest").ok()
@@ -131,7 +121,7 @@ def test_every_panel_of_the_dashboards_has_data(stacks: tuple[Stack, Stack]) -> 
         wait_until("data for every panel", without_data, 2 * SCRAPE_SECONDS, 2)
 
 
-def test_the_metrics_of_both_agents_have_the_content_type_that_prometheus_3_demands(stacks: tuple[Stack, Stack]) -> None:
+def check_the_metrics_of_both_agents_have_the_content_type_that_prometheus_3_demands(stacks: tuple[Stack, Stack]) -> None:
     (backups,) = backup_targets(stacks[0].access().inventory)
     for address in (*backups["targets"], f"{image.LOOPBACK}:{image.AGENT_PORT}"):
         connection = http.client.HTTPConnection(address, timeout=10)
@@ -140,10 +130,30 @@ def test_the_metrics_of_both_agents_have_the_content_type_that_prometheus_3_dema
         connection.close()
 
 
-def test_the_container_goes_with_its_last_stack(stacks: tuple[Stack, Stack]) -> None:
+def check_the_container_goes_with_its_last_stack(stacks: tuple[Stack, Stack]) -> None:
     stack = stacks[0]
     stack.destroy().ok()
     names = [container.name for container in engine().containers.list(all=True, ignore_removed=True)]
     watched = watched_stacks()
     assert stack.name not in watched
     assert image.CONTAINER not in names or watched
+
+
+@pytest.mark.skipif(not shutil.which("chromium"), reason="chromium is not installed")
+def test_two_stacks_are_watched_until_they_leave(stacks, receiver, tmp_path, mail_server):
+    check_every_node_of_every_stack_is_watched_and_nothing_is_wrong(stacks)
+    check_the_page_shows_every_stack_in_a_browser(stacks, tmp_path)
+    check_nobody_else_can_read_the_passwords(stacks)
+    check_a_stack_leaves_and_the_other_is_still_watched(stacks)
+    fail_over(stacks, receiver)
+    check_the_alert_comes_by_mail_too(mail_server)
+    check_every_panel_of_the_dashboards_has_data(stacks)
+    check_the_metrics_of_both_agents_have_the_content_type_that_prometheus_3_demands(stacks)
+    check_the_container_goes_with_its_last_stack(stacks)
+
+
+@pytest.mark.timed
+def test_a_failover_is_reported_within_seconds(stacks: tuple[Stack, Stack], receiver: WebServer) -> None:
+    failover = fail_over(stacks, receiver)
+    wait_until("the alert", lambda: "" if "RedisFailover" in receiver.alerts else "none", 2 * ALERT_SECONDS)
+    assert receiver.alerts["RedisFailover"] - failover < ALERT_SECONDS

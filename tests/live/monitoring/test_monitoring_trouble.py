@@ -57,35 +57,44 @@ def is_watched(stack: Stack) -> str:
     return "" if query(f'redis_node_up{{stack="{stack.name}"}} == 1') else "no metrics"
 
 
+def check_a_port_that_is_taken_is_named(stack: Stack) -> None:
+    with socket.create_server((image.LOOPBACK, image.PROMETHEUS_PORT)):
+        stack.up().failed().says(f"port {image.PROMETHEUS_PORT}")
+    stack.up().ok()
+    wait_until("the first metrics", lambda: is_watched(stack), 30)
+
+
+def check_a_program_that_ends_is_started_again(stack: Stack) -> None:
+    assert inside("python3", "-c", END_PROMETHEUS).exit_code == 0
+    wait_until("the end of Prometheus", lambda: "it answers" if ask("/-/ready") else "", 10)
+    wait_until("the next metrics", lambda: is_watched(stack), 60)
+
+
+def check_a_disk_that_fills_up_is_reported_and_when_it_is_full_alerts_still_come(stack: Stack) -> None:
+    assert not firing(stack.name)
+    inside("sh", "-c", f"head -c 600M /dev/zero > {FILLER}")
+    wait_until("the alert", lambda: "" if "RedisDiskAlmostFull" in firing(stack.name) else "none", 90)
+    inside("sh", "-c", f"cat /dev/zero > {FILLER}")
+    stack.container("node-1").kill()
+    wait_until("the alert of a node", lambda: "" if "RedisNodeDown" in firing(stack.name) else "none", 90)
+    inside("rm", FILLER)
+    stack.container("node-1").start()
+    wait_until("metrics after that", lambda: is_watched(stack), 30)
+
+
+def check_without_monitoring_in_the_spec_nothing_of_it_is_left(stack: Stack) -> None:
+    stack.write_spec({"topology": "standalone", **{name: value for name, value in SMALL.items() if name != "monitoring"}})
+    stack.up().ok()
+    assert watched_stacks() == ()
+    client = engine()
+    assert image.CONTAINER not in [container.name for container in client.containers.list(all=True)]
+    assert image.VOLUME not in [volume.name for volume in client.volumes.list()]
+
+
 @pytest.mark.full
 @pytest.mark.may_skip
-class TestTrouble:
-    def test_a_port_that_is_taken_is_named(self, stack: Stack) -> None:
-        with socket.create_server((image.LOOPBACK, image.PROMETHEUS_PORT)):
-            stack.up().failed().says(f"port {image.PROMETHEUS_PORT}")
-        stack.up().ok()
-        wait_until("the first metrics", lambda: is_watched(stack), 30)
-
-    def test_a_program_that_ends_is_started_again(self, stack: Stack) -> None:
-        assert inside("python3", "-c", END_PROMETHEUS).exit_code == 0
-        wait_until("the end of Prometheus", lambda: "it answers" if ask("/-/ready") else "", 10)
-        wait_until("the next metrics", lambda: is_watched(stack), 60)
-
-    def test_a_disk_that_fills_up_is_reported_and_when_it_is_full_alerts_still_come(self, stack: Stack) -> None:
-        assert not firing(stack.name)
-        inside("sh", "-c", f"head -c 600M /dev/zero > {FILLER}")
-        wait_until("the alert", lambda: "" if "RedisDiskAlmostFull" in firing(stack.name) else "none", 90)
-        inside("sh", "-c", f"cat /dev/zero > {FILLER}")
-        stack.container("node-1").kill()
-        wait_until("the alert of a node", lambda: "" if "RedisNodeDown" in firing(stack.name) else "none", 90)
-        inside("rm", FILLER)
-        stack.container("node-1").start()
-        wait_until("metrics after that", lambda: is_watched(stack), 30)
-
-    def test_without_monitoring_in_the_spec_nothing_of_it_is_left(self, stack: Stack) -> None:
-        stack.write_spec({"topology": "standalone", **{name: value for name, value in SMALL.items() if name != "monitoring"}})
-        stack.up().ok()
-        assert watched_stacks() == ()
-        client = engine()
-        assert image.CONTAINER not in [container.name for container in client.containers.list(all=True)]
-        assert image.VOLUME not in [volume.name for volume in client.volumes.list()]
+def test_monitoring_outlasts_its_troubles_and_leaves_nothing(stack):
+    check_a_port_that_is_taken_is_named(stack)
+    check_a_program_that_ends_is_started_again(stack)
+    check_a_disk_that_fills_up_is_reported_and_when_it_is_full_alerts_still_come(stack)
+    check_without_monitoring_in_the_spec_nothing_of_it_is_left(stack)

@@ -12,7 +12,7 @@ import pytest
 
 from tests.live.following import follow
 from tests.live.harness import Stack, build_image, engine, throw_away_stack
-from tests.live.monitored import SCRAPE_SECONDS, SMALL, command, firing, page_in_browser, query
+from tests.live.monitored import SCRAPE_SECONDS, SMALL, command, firing, missing_nodes, page_in_browser, query
 from tests.live.receivers import HANG_UP, MailServer, WebServer, serving
 from tests.waiting import wait_until
 from topologies.errors import ExitCode, Unreachable
@@ -44,13 +44,13 @@ AUTHORITY = new_authority("mail")
 NEXT_HEARTBEAT_SECONDS = 90
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def web() -> Iterator[WebServer]:
     with serving(WebServer()) as server:
         yield server
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def mail(tmp_path_factory: pytest.TempPathFactory) -> Iterator[MailServer]:
     certificate = tmp_path_factory.mktemp("mail") / "server.pem"
     certificate.write_text(issue(AUTHORITY, "mail", ["localhost"]))
@@ -82,17 +82,18 @@ def spec_with(web: WebServer, mail: MailServer, **more_kinds: Any) -> dict[str, 
     return {**SMALL, "topology": "standalone", "monitoring": monitoring}
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def stack(
     web: WebServer, mail: MailServer, tmp_path_factory: pytest.TempPathFactory, pytestconfig: pytest.Config
 ) -> Iterator[Stack]:
     build_image("monitoring")
     with throw_away_stack("notified", spec_with(web, mail), tmp_path_factory.mktemp("notified"), pytestconfig) as made:
         made.up().ok()
+        wait_until("all metrics", lambda: missing_nodes(made), SCRAPE_SECONDS, 1)
         yield made
 
 
-def test_a_test_alert_arrives_at_every_receiver(stack: Stack, web: WebServer, mail: MailServer) -> None:
+def check_a_test_alert_arrives_at_every_receiver(stack: Stack, web: WebServer, mail: MailServer) -> None:
     tested = json.loads(command(stack, "alerts", "test", "--json").ok().output)["receivers"]
     assert {receiver["name"]: receiver["arrived"] for receiver in tested} == dict.fromkeys([*PATHS, "email", "email-2"], True)
     for name, path in PATHS.items():
@@ -100,7 +101,7 @@ def test_a_test_alert_arrives_at_every_receiver(stack: Stack, web: WebServer, ma
     assert sum("RedisTestAlert" in letter for letter in mail.mails) == 2
 
 
-def test_each_receiver_gets_its_own_format(stack: Stack, web: WebServer) -> None:
+def check_each_receiver_gets_its_own_format(stack: Stack, web: WebServer) -> None:
     body = {name: json.loads(web.received(path)[0].text) for name, path in PATHS.items()}
     assert f"redis-topologies alerts list --stack {stack.name}" in body["slack"]["attachments"][0]["text"]
     assert body["teams"]["attachments"][0]["content"]["type"] == "AdaptiveCard"
@@ -110,7 +111,7 @@ def test_each_receiver_gets_its_own_format(stack: Stack, web: WebServer) -> None
     assert body["webhook"]["receiver"] == stack.name
 
 
-def test_a_healthy_stack_sends_heartbeats_and_no_alert(stack: Stack, web: WebServer) -> None:
+def check_a_healthy_stack_sends_heartbeats_and_no_alert(stack: Stack, web: WebServer) -> None:
     wait_until("a heartbeat", lambda: "" if web.received(HEARTBEAT) else "none", NEXT_HEARTBEAT_SECONDS)
     assert not firing(stack.name)
     command(stack, "alerts", "list").ok().says("no alert")
@@ -118,48 +119,60 @@ def test_a_healthy_stack_sends_heartbeats_and_no_alert(stack: Stack, web: WebSer
     assert len(web.received(text="RedisMonitoringHeartbeat")) == len(web.received(HEARTBEAT))
 
 
-@pytest.fixture(scope="class")
-def failing(web: WebServer) -> Iterator[None]:
-    web.statuses |= {PATHS["webhook"]: 400, PATHS["telegram"]: HANG_UP}
-    yield
+def test_receivers_that_work(stack, web, mail):
+    check_a_test_alert_arrives_at_every_receiver(stack, web, mail)
+    check_each_receiver_gets_its_own_format(stack, web)
+    check_a_healthy_stack_sends_heartbeats_and_no_alert(stack, web)
+
+
+def check_the_test_names_them(stack: Stack) -> None:
+    tested = command(stack, "alerts", "test").failed(ExitCode.MISSED)
+    tested.says("webhook: did not arrive: unexpected status code 400", "telegram: did not arrive", "slack: arrived")
+    assert SECRET not in tested.text
+
+
+def check_status_names_them(stack: Stack) -> None:
+    status = stack.script("status").failed(ExitCode.MISSED)
+    status.says("alerts do not reach webhook: unexpected status code 400", f"alerts test --stack {stack.name}")
+
+
+def check_the_page_names_them_and_shows_their_answer_as_text(stack: Stack, tmp_path: Path) -> None:
+    shown = page_in_browser(tmp_path).partition(f'data-stack="{stack.name}"')[2]
+    assert "notifications do not reach webhook: unexpected status code 400" in shown
+    assert "&lt;b&gt;nothing at" in shown
+
+
+def check_the_other_receivers_are_told(stack: Stack, web: WebServer) -> None:
+    wait_until("the alert", lambda: "" if web.received(PATHS["slack"], "do not reach webhook") else "none", 90)
+    command(stack, "alerts", "list").failed(ExitCode.MISSED).says("RedisAlertsUndelivered")
+
+
+def check_no_secret_shows_anywhere(stack: Stack) -> None:
+    container = engine().containers.get(image.CONTAINER)
+    log = container.logs().decode()
+    assert "telegram" in log
+    state = "".join(file.read_text() for file in (stack.folder / "state").rglob("*.json"))
+    series = json.dumps(query("redis_alert_delivery_failed"))
+    seen = (log, state, series, json.dumps([container.attrs, container.top()]), ask("/api/v1/status/config"))
+    assert [SECRET in text for text in (*seen, stack.script("status", "--json").text)] == [False] * 6
+
+
+def check_receivers_that_work_again_end_the_problem(stack: Stack, web: WebServer) -> None:
+    status = stack.script("status").failed(ExitCode.MISSED)
     web.statuses.clear()
+    follow(Remedy.TEST_ALERTS, status, stack.env).ok()
+    stack.script("status").ok()
 
 
-@pytest.mark.usefixtures("failing")
-class TestReceiversThatFail:
-    def test_the_test_names_them(self, stack: Stack) -> None:
-        tested = command(stack, "alerts", "test").failed(ExitCode.MISSED)
-        tested.says("webhook: did not arrive: unexpected status code 400", "telegram: did not arrive", "slack: arrived")
-        assert SECRET not in tested.text
-
-    def test_status_names_them(self, stack: Stack) -> None:
-        status = stack.script("status").failed(ExitCode.MISSED)
-        status.says("alerts do not reach webhook: unexpected status code 400", f"alerts test --stack {stack.name}")
-
-    @pytest.mark.skipif(not shutil.which("chromium"), reason="chromium is not installed")
-    def test_the_page_names_them_and_shows_their_answer_as_text(self, stack: Stack, tmp_path: Path) -> None:
-        shown = page_in_browser(tmp_path).partition(f'data-stack="{stack.name}"')[2]
-        assert "notifications do not reach webhook: unexpected status code 400" in shown
-        assert "&lt;b&gt;nothing at" in shown
-
-    def test_the_other_receivers_are_told(self, stack: Stack, web: WebServer) -> None:
-        wait_until("the alert", lambda: "" if web.received(PATHS["slack"], "do not reach webhook") else "none", 90)
-        command(stack, "alerts", "list").failed(ExitCode.MISSED).says("RedisAlertsUndelivered")
-
-    def test_no_secret_shows_anywhere(self, stack: Stack) -> None:
-        container = engine().containers.get(image.CONTAINER)
-        log = container.logs().decode()
-        assert "telegram" in log
-        state = "".join(file.read_text() for file in (stack.folder / "state").rglob("*.json"))
-        series = json.dumps(query("redis_alert_delivery_failed"))
-        seen = (log, state, series, json.dumps([container.attrs, container.top()]), ask("/api/v1/status/config"))
-        assert [SECRET in text for text in (*seen, stack.script("status", "--json").text)] == [False] * 6
-
-    def test_receivers_that_work_again_end_the_problem(self, stack: Stack, web: WebServer) -> None:
-        status = stack.script("status").failed(ExitCode.MISSED)
-        web.statuses.clear()
-        follow(Remedy.TEST_ALERTS, status, stack.env).ok()
-        stack.script("status").ok()
+@pytest.mark.skipif(not shutil.which("chromium"), reason="chromium is not installed")
+def test_receivers_that_fail(stack, tmp_path, web):
+    web.statuses |= {PATHS["webhook"]: 400, PATHS["telegram"]: HANG_UP}
+    check_the_test_names_them(stack)
+    check_status_names_them(stack)
+    check_the_page_names_them_and_shows_their_answer_as_text(stack, tmp_path)
+    check_the_other_receivers_are_told(stack, web)
+    check_no_secret_shows_anywhere(stack)
+    check_receivers_that_work_again_end_the_problem(stack, web)
 
 
 def test_a_silence_holds_back_alerts_but_no_tests_or_heartbeats(stack: Stack, web: WebServer) -> None:

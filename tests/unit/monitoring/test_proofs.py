@@ -13,13 +13,12 @@ PROOFS = {
         "NodeDown ShardWithoutPrimary Failover ReplicaNotInSync ReplicationLag SlotsWithoutNode WritesRefused MemoryAlmostFull "
         "MemoryFillsUp KeysEvicted NotAsDeclared ConnectionsRejected PersistenceFails SlowConsumer"
     ),
-    "test_a_crash_that_the_failover_hides_is_reported_with_its_runbook": "NodeCrashed",
-    "test_alerts_outlast_missing_metrics_and_a_restart_of_monitoring": "RestartLoop KeptFiles EndpointDown BackupProblem",
-    "test_a_drill_holds_its_fault_until_the_alert_fires": "SentinelsWithoutQuorum",
+    "test_the_alerts_of_a_stack_through_crashes_and_drills": (
+        "NodeCrashed EndpointFull RestartLoop KeptFiles EndpointDown BackupProblem SentinelsWithoutQuorum"
+    ),
     "test_a_sync_that_never_ends_and_a_receiver_that_refuses_the_alert_are_reported": "FullSyncLoop AlertsUndelivered",
     "test_a_full_disk_a_missing_reporter_and_a_lost_host_are_reported": "DiskAlmostFull MetricsMissing HostDown",
     "test_a_leak_of_connections_hides_no_alert": "ConnectionsAlmostFull",
-    "test_a_full_endpoint_is_reported": "EndpointFull",
     "test_an_endless_script_is_reported_and_the_advice_ends_it": "ScriptBlocks",
     "test_a_changed_password_is_reported_and_up_sets_it_back": "MonitoringLockedOut",
     "test_a_primary_that_loads_for_long_is_reported": "PrimaryLoading",
