@@ -70,7 +70,9 @@ def test_a_backup_is_restored(stack):
 def test_status_names_kept_files(stack):
     folder = "/data/kept/20260101T000000Z"
     assert stack.container("node-1").exec_run(["mkdir", "-p", folder]).exit_code == 0
-    assert folder in json.dumps(json.loads(stack.script("status", "--json").output)["kept_files"])
+    status = json.loads(stack.script("status", "--json").output)
+    assert stack.container("node-1").exec_run(["rmdir", folder]).exit_code == 0
+    assert folder in json.dumps(status["kept_files"])
 
 
 def test_there_is_no_anonymous_volume(client, stack):

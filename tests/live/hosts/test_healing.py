@@ -1,4 +1,4 @@
-"""A cluster on three Docker hosts heals without a person. The tests share one stack, and run in this order."""
+"""A cluster on three Docker hosts heals without a person."""
 
 import json
 import re
@@ -56,7 +56,7 @@ def spreader_logs(stack, host):
     return run(command, stack.env).ok().text
 
 
-def test_primaries_are_spread_without_a_loss_but_not_during_an_operation(stack):
+def check_primaries_are_spread_without_a_loss_but_not_during_an_operation(stack):
     access = stack.access()
     with Load(access, "spread", pause=0.02) as load:
         with announced_operation(access):
@@ -68,7 +68,7 @@ def test_primaries_are_spread_without_a_loss_but_not_during_an_operation(stack):
     assert sum(spreader_logs(stack, host).count(" -> ") for host in HOSTS) == 1
 
 
-def test_a_host_gets_its_primary_back_after_a_restart_and_later_after_a_flap(stack, machines):
+def check_a_host_gets_its_primary_back_after_a_restart_and_later_after_a_flap(stack, machines):
     access = stack.access()
     cut_power(stack, machines, access, "a")
     machines.tell("restart", "1")
@@ -83,7 +83,7 @@ def test_a_host_gets_its_primary_back_after_a_restart_and_later_after_a_flap(sta
     stack.script("hosts", "spread").ok()
 
 
-def test_the_crontab_line_starts_a_container_whose_start_has_failed_and_no_other(stack, machines):
+def check_the_crontab_line_starts_a_container_whose_start_has_failed_and_no_other(stack, machines):
     for name in ("holder", "failed", "stopped"):
         port = [] if name == "stopped" else ["--publish", "9000:9000"]
         machines.docker(
@@ -100,7 +100,7 @@ def test_the_crontab_line_starts_a_container_whose_start_has_failed_and_no_other
     machines.docker("a", "rm", "--force", "failed", "stopped")
 
 
-def test_nothing_is_forgotten_by_a_machine_that_is_cut_off(stack):
+def check_nothing_is_forgotten_by_a_machine_that_is_cut_off(stack):
     stack.script("hosts", "forget", "--if-due").ok().says("nothing is due")
     addresses = [host["address"] for host in HOSTS.values()]
     try:
@@ -113,7 +113,7 @@ def test_nothing_is_forgotten_by_a_machine_that_is_cut_off(stack):
             subprocess.run(["ip", "route", "del", "unreachable", address], check=False)
 
 
-def test_the_nodes_of_a_host_that_stays_away_are_recreated_and_the_host_can_return(stack, machines):
+def check_the_nodes_of_a_host_that_stays_away_are_recreated_and_the_host_can_return(stack, machines):
     access = stack.access()
     ledger, said = fill(access, "away"), []
     wait_until_durable(access)
@@ -140,3 +140,12 @@ def test_the_nodes_of_a_host_that_stays_away_are_recreated_and_the_host_can_retu
     assert set(stack.access().inventory.docker_hosts) == set(HOSTS)
     assert "is back" not in stack.script("status").ok().text
     assert lost(stack.access(), ledger) == []
+
+
+@pytest.mark.separate(seconds=300)
+def test_a_cluster_heals_after_each_accident_of_its_hosts(stack, machines):
+    check_primaries_are_spread_without_a_loss_but_not_during_an_operation(stack)
+    check_a_host_gets_its_primary_back_after_a_restart_and_later_after_a_flap(stack, machines)
+    check_the_crontab_line_starts_a_container_whose_start_has_failed_and_no_other(stack, machines)
+    check_nothing_is_forgotten_by_a_machine_that_is_cut_off(stack)
+    check_the_nodes_of_a_host_that_stays_away_are_recreated_and_the_host_can_return(stack, machines)

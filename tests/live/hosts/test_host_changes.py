@@ -28,7 +28,7 @@ def stack(machines: Machines, request: pytest.FixtureRequest, tmp_path_factory: 
         yield made
 
 
-def test_a_host_is_emptied_and_gets_its_share_back_without_a_lost_write(stack: Stack, machines: Machines) -> None:
+def test_a_host_is_emptied_and_gets_its_share_back_and_down_keeps_the_new_places(stack: Stack, machines: Machines) -> None:
     with Load(stack.access(), "drain") as load:
         load.wait_for(200)
         refusal = stack.script("hosts", "forget", "a").failed(ExitCode.MISSED).says("host a is not lost")
@@ -40,8 +40,6 @@ def test_a_host_is_emptied_and_gets_its_share_back_without_a_lost_write(stack: S
     assert {node.docker_host for node in access.inventory.nodes} == set(HOSTS)
     assert lost(access, load.ledger) == []
 
-
-def test_after_down_every_node_finds_its_data_where_maintenance_has_left_it(stack: Stack) -> None:
     ledger = fill(stack.access(), "down")
     places = {node.name: node.docker_host for node in stack.access().inventory.nodes}
     stack.script("down").ok()

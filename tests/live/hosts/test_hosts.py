@@ -25,12 +25,12 @@ def stack(machines: Machines, request: pytest.FixtureRequest, tmp_path_factory: 
         yield made
 
 
-def test_up_asks_for_a_common_swarm_first(stack: Stack) -> None:
+def check_up_asks_for_a_common_swarm_first(stack: Stack) -> None:
     stack.script("hosts", "check").failed(ExitCode.MISSED).says("the hosts have no common swarm")
     stack.script("up").failed().says("the hosts need a common swarm for their network", "redis-topologies hosts join")
 
 
-def test_live_restore_is_named_beforehand_and_its_remedy_works(stack, machines):
+def check_live_restore_is_named_beforehand_and_its_remedy_works(stack, machines):
     def switch(is_on):
         machines.reload("a", {"live-restore": is_on})
         shown = ("info", "--format={{json .LiveRestoreEnabled}}")
@@ -41,10 +41,10 @@ def test_live_restore_is_named_beforehand_and_its_remedy_works(stack, machines):
         stack.script("hosts", "check").failed(ExitCode.MISSED).says("a: its Docker engine uses live-restore", "reload docker")
         stack.script("hosts", "join").failed(ExitCode.MISSED).says("host a cannot be in a swarm", "live-restore")
     finally:
-        switch(False)  # the next test joins the hosts
+        switch(False)
 
 
-def test_one_command_joins_the_hosts_and_one_brings_the_stack_up(stack: Stack) -> None:
+def check_one_command_joins_the_hosts_and_one_brings_the_stack_up(stack: Stack) -> None:
     stack.script("hosts", "join").ok().says("all hosts are in one swarm")
     stack.script("up").ok()
     stack.script("hosts", "check").ok().says("all hosts are ready")
@@ -53,14 +53,14 @@ def test_one_command_joins_the_hosts_and_one_brings_the_stack_up(stack: Stack) -
     assert "created" not in unchanged.text and "replaced" not in unchanged.text
 
 
-def test_status_and_verify_find_everything_as_declared(stack: Stack) -> None:
+def check_status_and_verify_find_everything_as_declared(stack: Stack) -> None:
     stack.script("status").ok().says("ok: 3 shards serve all 16384 slots")
     result, counts = run_infra(stack)
     result.ok()
     assert counts.others == 0, counts
 
 
-def test_a_host_with_nodes_does_not_leave_the_spec(stack: Stack) -> None:
+def check_a_host_with_nodes_does_not_leave_the_spec(stack: Stack) -> None:
     for hosts, reason in (
         ({"b": HOSTS["b"], "c": HOSTS["c"], "d": HOSTS["a"]}, "host a is not in the spec any more and still has nodes"),
         ({}, "a stack cannot change between one Docker engine and several hosts in place"),
@@ -70,7 +70,7 @@ def test_a_host_with_nodes_does_not_leave_the_spec(stack: Stack) -> None:
     stack.write_spec(SPEC)
 
 
-def test_the_loss_of_a_host_costs_a_failover_and_the_others_can_be_changed(stack: Stack, machines: Machines) -> None:
+def check_the_loss_of_a_host_costs_a_failover_and_the_others_can_be_changed(stack: Stack, machines: Machines) -> None:
     access = stack.access()
     primary = next(node for node in access.inventory.data_nodes if node.docker_host == "b" and node.role == "primary")
     with Load(access, "lose-host") as load:
@@ -91,14 +91,26 @@ def test_the_loss_of_a_host_costs_a_failover_and_the_others_can_be_changed(stack
     command(stack, "kept", "merge").ok()  # the lost primary may have kept its last writes, which `status` would report
 
 
-def test_primaries_that_have_gathered_on_a_host_are_told_and_spread_again(stack: Stack) -> None:
+def check_primaries_that_have_gathered_on_a_host_are_told_and_spread_again(stack: Stack) -> None:
     stack.script("status").failed(ExitCode.MISSED).says("has 2 of 3 primaries, so its loss would stop all failovers")
     stack.script("hosts", "spread").ok().says("the primaries are spread evenly, after 1 switchover")
     assert "its loss would stop" not in stack.script("status").ok().text
 
 
-def test_down_removes_the_stack_from_every_host(stack: Stack, machines: Machines) -> None:
+def check_down_removes_the_stack_from_every_host(stack: Stack, machines: Machines) -> None:
     stack.script("down", "--data", "delete").ok()
     for host in HOSTS:
         assert machines.names(host, "container", "--all") + machines.names(host, "volume") == []
     assert engine().networks.list(names=[f"redis-{stack.name}"]) == []
+
+
+@pytest.mark.separate(seconds=180)
+def test_the_life_of_a_cluster_on_three_hosts(stack, machines):
+    check_up_asks_for_a_common_swarm_first(stack)
+    check_live_restore_is_named_beforehand_and_its_remedy_works(stack, machines)
+    check_one_command_joins_the_hosts_and_one_brings_the_stack_up(stack)
+    check_status_and_verify_find_everything_as_declared(stack)
+    check_a_host_with_nodes_does_not_leave_the_spec(stack)
+    check_the_loss_of_a_host_costs_a_failover_and_the_others_can_be_changed(stack, machines)
+    check_primaries_that_have_gathered_on_a_host_are_told_and_spread_again(stack)
+    check_down_removes_the_stack_from_every_host(stack, machines)

@@ -66,7 +66,7 @@ def test_a_stack_on_one_machine_moves_to_three(stack: Stack, record_property: Re
             migrate(stack, "run", "--from", f"stack:{stack.name}", "--replace").failed(ExitCode.USAGE).says(
                 "is a server of stack"
             )
-            migrate(stack, "run", "--from", f"stack:{old.name}").ok()
+            migrate(stack, "run", "--from", f"stack:{old.name}", "--accept-loss").ok()
             done = json.loads(migrate(stack, "cut-over", "--json").ok().output)
         record_property(FIGURE, f"cut-over: {done['seconds']:.3f} s, for applications {load.longest_pause:.3f} s")
         assert done["seconds"] < MOST_PAUSE_SECONDS

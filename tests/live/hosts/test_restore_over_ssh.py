@@ -73,3 +73,5 @@ def test_nothing_is_closed_while_a_host_with_only_a_sentinel_is_away(stack, mach
     stack.script("restore", "--accept-loss").failed(ExitCode.UNREACHABLE).says(f"hosts forget {host}")
 
     assert (lost(access, later), observe_stack(access).closed_nodes) == ([], ())
+    machines.tell("restart", str(number_of(host)))
+    stack.script("up").ok()

@@ -104,3 +104,4 @@ def test_an_application_starts_with_the_printed_url_while_the_first_node_is_down
     assert url != before
     with RedisCluster.from_url(url.strip()) as client:
         assert all(client.set(key, key) for key in "abc")
+    user.run(COMMAND, "up")

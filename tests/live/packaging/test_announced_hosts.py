@@ -1,4 +1,4 @@
-"""A cluster that `init` wrote serves clients that have only its URL, while hosts are replaced. The tests run in order."""
+"""A cluster that `init` wrote serves clients that have only its URL, while hosts are replaced."""
 
 import json
 import re
@@ -50,8 +50,7 @@ def count_on_every_shard(client):
     wait_until("writes to every shard", missing, SECONDS)
 
 
-@pytest.mark.full
-def test_the_commands_work_with_announced_hosts(user):
+def check_the_commands_work_with_announced_hosts(user):
     count_on_every_shard(client_of(user)())
     for words in ("verify", "drift", "drill run crash-primary", "backup create", "restore --accept-loss", "hosts spread"):
         user.run(COMMAND, *words.split())
@@ -60,7 +59,7 @@ def test_the_commands_work_with_announced_hosts(user):
         count_on_every_shard(client_of(user)())
 
 
-def test_the_url_is_enough_after_a_lost_host_is_replaced(user, machines):
+def check_the_url_is_enough_after_a_lost_host_is_replaced(user, machines):
     lost = next(host for host in reversed(HOSTS) if "node-1-1" not in nodes_on(machines, host))
     connect, moving = client_of(user), nodes_on(machines, lost)
     with connect() as running:
@@ -74,3 +73,9 @@ def test_the_url_is_enough_after_a_lost_host_is_replaced(user, machines):
     with connect() as started:
         count_on_every_shard(started)
         assert {node.host for node in started.get_nodes()} == {host["address"] for name, host in HOSTS.items() if name != lost}
+
+
+@pytest.mark.separate(seconds=240)
+def test_announced_hosts_serve_through_commands_and_the_loss_of_a_host(user, machines):
+    check_the_commands_work_with_announced_hosts(user)
+    check_the_url_is_enough_after_a_lost_host_is_replaced(user, machines)

@@ -4,6 +4,7 @@ import json
 import os
 import re
 import subprocess
+from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
 
@@ -17,15 +18,33 @@ from topologies.errors import ExitCode
 COMMAND = "redis-topologies"
 
 
+@contextmanager
+def stack_name():
+    stack = fresh_name("mine")
+    try:
+        yield stack
+    finally:
+        remove_components(stack)
+
+
 @pytest.fixture(scope="module")
 def name():
-    stack = fresh_name("mine")
-    yield stack
-    remove_components(stack)
+    with stack_name() as stack:
+        yield stack
+
+
+@pytest.fixture
+def own_name():
+    with stack_name() as stack:
+        yield stack
 
 
 @pytest.fixture(scope="module")
 def first(installation, name):
+    return creator_of(installation, name)
+
+
+def creator_of(installation, name):
     """The user who has created the stack, in the folder of its spec. The stack has one key."""
     user = in_project(new_user(installation, wheel_of(installation)), "shop", name)
     assert "would start node-1" in user.run(COMMAND, "up", f"{name}.yaml", "--dry-run")
@@ -98,8 +117,9 @@ def test_a_user_with_an_empty_state_is_told_whose_stack_it_is_and_what_adoption_
     assert nodes(name) == running
 
 
-def test_two_people_share_a_stack_as_the_guide_says(first, name):
-    """docs/guide/team.md, with a folder as the shared backend. It ends the stack, so it comes last."""
+def test_two_people_share_a_stack_as_the_guide_says(installation, own_name):
+    """docs/guide/team.md, with a folder as the shared backend."""
+    first, name = creator_of(installation, own_name), own_name
     home, spec = Path(first.env["HOME"]), f"{name}.yaml"
     (home / "backend").mkdir()
     give_to_user(home / "backend")

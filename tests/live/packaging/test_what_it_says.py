@@ -70,6 +70,7 @@ def test_an_ordinary_restart_logs_nothing_about_earlier_settings(user, stack):
     user.run(COMMAND, "up")
     assert "earlier settings" not in user.run(COMMAND, "logs", "node-1")
     assert user.run(COMMAND, "cli", "GET", "order") == "1\n"
+    user.run(COMMAND, "up", "--unset", "persistence.policy")
 
 
 def test_status_does_not_blame_clients_for_the_passwords_that_verify_tries(user, stack):
@@ -142,3 +143,5 @@ def test_a_renamed_spec_is_noticed_and_its_stack_goes_on(user, stack):
         assert user.run(COMMAND, "cli", "GET", "order") == "1\n"
     finally:
         remove_components(other)
+        (user.folder / f"{other}.yaml").rename(user.folder / f"{stack}.yaml")
+    user.run(COMMAND, "up", f"{stack}.yaml", "--stack", stack)

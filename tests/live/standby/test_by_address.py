@@ -1,4 +1,4 @@
-"""A standby whose user has the installed wheel and only the addresses, CA and one password of the source. Tests run in order."""
+"""A standby whose user has the installed wheel and only the addresses, CA and one password of the source."""
 
 import json
 import shutil
@@ -22,6 +22,12 @@ pytestmark = [pytest.mark.full, pytest.mark.monitored]
 ENGINE, OLDER_ENGINE = {"engine": {"version": "7.4"}}, {"engine": {"version": "7.0"}}
 SOURCE = {**COMMON, **ENGINE, "topology": "replication", "replicas": 1, "network": {"address": ADDRESSES["a"]}}
 STANDBY = {**ENGINE, "persistence": {"policy": "rdb"}}
+MISTAKES = [
+    ({"link": {"password_file": "ca"}}, "refuses user backup"),
+    ({"link": {"ca_file": "certs/ca.pem"}}, "has no valid certificate"),
+    ({"link": {"addresses": [f"{ADDRESSES['a']}:9"]}}, "does not answer"),
+    (OLDER_ENGINE, "cannot read the data of redis 7.4"),
+]
 
 
 class InstalledStack(Stack):
@@ -69,29 +75,20 @@ def declare(sites, link=None, **fields):
     sites.declare_standby(standby_of=source | (link or {}), **STANDBY | fields)
 
 
-@pytest.mark.parametrize(
-    ("mistake", "reason"),
-    [
-        ({"link": {"password_file": "ca"}}, "refuses user backup"),
-        ({"link": {"ca_file": "certs/ca.pem"}}, "has no valid certificate"),
-        ({"link": {"addresses": [f"{ADDRESSES['a']}:9"]}}, "does not answer"),
-        (OLDER_ENGINE, "cannot read the data of redis 7.4"),
-    ],
-)
-def test_a_mistake_is_refused_before_anything_is_created(sites, mistake, reason):
+def check_a_mistake_is_refused_before_anything_is_created(sites, mistake, reason):
     declare(sites, **mistake)
     sites.standby.up().failed().says(reason)
     assert sites.machines.names("b", "container", "--all") + sites.machines.names("b", "volume") == []
 
 
-def test_it_follows(sites):
+def check_it_follows(sites):
     declare(sites)
     sites.standby.up().ok()
     assert_follows(sites, "first")
     sites.standby.script("status").ok().says("ok: standby,")
 
 
-def test_up_takes_the_new_password_after_a_rotation(sites):
+def check_up_takes_the_new_password_after_a_rotation(sites):
     sites.source.script("rotate", "passwords", "--grace", "0s").ok()
     declare(sites)
     sites.standby.up().ok()
@@ -100,7 +97,7 @@ def test_up_takes_the_new_password_after_a_rotation(sites):
     assert sites.docker(sites.standby, "exec", "node-1", "find", "/data", "-name", "kept", "-o", "-name", "held.rdb") == ""
 
 
-def test_a_cut_link_raises_the_alert(sites):
+def check_a_cut_link_raises_the_alert(sites):
     with serving(WebServer(f"10.99.{ENVIRONMENT}.1")) as receiver:
         declare(sites, monitoring={"webhook": receiver.url})
         sites.standby.up().ok()
@@ -109,7 +106,7 @@ def test_a_cut_link_raises_the_alert(sites):
         assert "RedisShardWithoutPrimary" not in receiver.alerts
 
 
-def test_a_planned_promotion_loses_nothing_and_the_source_stays_paused_until_the_sites_are_separated(sites):
+def check_a_planned_promotion_loses_nothing_and_the_source_stays_paused_until_the_sites_are_separated(sites):
     sites.wait_in_sync()
     source = sites.source.access()
     with Load(source, "planned") as load:
@@ -123,3 +120,13 @@ def test_a_planned_promotion_loses_nothing_and_the_source_stays_paused_until_the
     sites.declare_standby(standby_of=None, **STANDBY)
     sites.standby.up().ok()
     wait_until("the end of the pause", lambda: "paused" if is_paused(source, "node-1") else "", HANG_SECONDS)
+
+
+@pytest.mark.separate(seconds=240)
+def test_the_life_of_a_standby_by_address(sites):
+    for mistake, reason in MISTAKES:
+        check_a_mistake_is_refused_before_anything_is_created(sites, mistake, reason)
+    check_it_follows(sites)
+    check_up_takes_the_new_password_after_a_rotation(sites)
+    check_a_cut_link_raises_the_alert(sites)
+    check_a_planned_promotion_loses_nothing_and_the_source_stays_paused_until_the_sites_are_separated(sites)
