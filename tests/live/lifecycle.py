@@ -1,6 +1,6 @@
-"""What every topology has to go through, in the order of a stack's life; a class of `test_*.py` names topology and engine.
+"""What every topology has to go through; a class of `test_*.py` names topology and engine.
 
-The stack of a class is reused from test to test. The first that needs it brings it up, and each leaves it as declared.
+The stack of a class is reused from test to test. The first that needs it brings it up, and each leaves it as declared or gone.
 """
 
 import time
@@ -13,6 +13,7 @@ from tests.conftest import FIGURE
 from tests.live.faults import kill_servers, roles, stop_together, stopped_as_primary, switch, wait_until_failed
 from tests.live.harness import ROOT, Stack, run_infra, throw_away_stack
 from tests.live.ledger import SURVIVES_KILL, Load, fill, lost, wait_until_durable
+from tests.live.monitored import command
 from tests.waiting import wait_until
 from topologies.drills.judge.objectives import policy_of
 from topologies.servers.application_client import application_client
@@ -59,6 +60,7 @@ class Lifecycle:
     def access(self, stack: Stack) -> Access:
         if not stack.containers():
             stack.up().ok()
+            stack.wait_healthy(stack.access(), seconds=0)  # `pulumi up` ends only when the stack is as declared
         return stack.access()
 
     @pytest.fixture
@@ -67,11 +69,6 @@ class Lifecycle:
         return lambda text: record_property(FIGURE, f"{stack.name}: {text}")
 
     # ---- up ---------------------------------------------------------------------------------------------------------
-
-    def test_it_comes_up_from_nothing(self, stack: Stack, figure: Callable[[str], None]) -> None:
-        came = stack.up().ok()
-        stack.wait_healthy(stack.access(), seconds=0)  # `pulumi up` ends only when the stack is as declared
-        figure(f"pulumi up {came.seconds:.1f} s")
 
     def test_the_state_of_the_stack_shows_no_password(self, stack: Stack, access: Access) -> None:
         exported = stack.pulumi("stack", "export", "--stack", stack.name).ok().output
@@ -145,6 +142,7 @@ class Lifecycle:
         assert ledger.unknown > 0, "no write was interrupted"
         missing = lost(access, ledger)
         assert missing == [], f"{len(missing)} of {len(ledger.acknowledged)} acknowledged writes are lost: {missing[:5]}"
+        merge_unacknowledged_writes(stack)
         figure(
             f"{len(before)} servers killed within {spread * 1000:.1f} ms, as declared again after {back:.1f} s, "
             f"0 of {len(ledger.acknowledged)} acknowledged writes lost ({len(at_kill.acknowledged)} before the kill)"
@@ -183,6 +181,7 @@ class Lifecycle:
         ledger = load.ledger
         missing = lost(access, ledger)
         assert missing == [], f"{len(missing)} of {len(ledger.acknowledged)} acknowledged writes are lost: {missing[:5]}"
+        merge_unacknowledged_writes(stack)
         figure(f"{len(nodes)} nodes stopped at once in {took:.1f} s, 0 of {len(ledger.acknowledged)} acknowledged writes lost")
 
     def test_a_container_removed_by_hand_is_made_again_with_its_data(
@@ -267,9 +266,18 @@ class Lifecycle:
 
     def test_destroy_leaves_nothing_when_the_spec_says_delete(self, stack: Stack) -> None:
         stack.configure(**{"data.on_destroy": "delete"})
-        stack.up().ok()
-        stack.destroy().ok()
+        try:
+            stack.up().ok()
+            stack.destroy().ok()
+        finally:
+            del stack.settings["data.on_destroy"]
+            stack.configure()
         assert stack.leftovers() == []
+
+
+def merge_unacknowledged_writes(stack: Stack) -> None:
+    """A replaced primary keeps its files if they have writes that reached no replica, and `verify` reports them."""
+    command(stack, "kept", "merge").ok()
 
 
 def run_ids(access: Access) -> dict[str, Any]:

@@ -1,4 +1,4 @@
-"""A cluster with TLS is verified, backed up, restored and resharded. The tests share one stack and run in order."""
+"""A cluster with TLS is verified, backed up, restored and resharded."""
 
 import json
 
@@ -26,7 +26,7 @@ def test_a_restore_brings_back_exactly_what_was_backed_up(stack):
         wait_until_durable(access)
         before = contents(access)
         backup = json.loads(stack.script("backup", "create", "--json").ok().output)
-        assert sum(shard["keys"] for shard in backup["shards"]) == len(before) == 6 * KEYS_PER_TYPE
+        assert sum(shard["keys"] for shard in backup["shards"]) == len(before) >= 6 * KEYS_PER_TYPE
         fill_all_types(client, "later", KEYS_PER_TYPE)
         client.delete(*list(before)[::2])
     stack.script("restore").failed(64).says("which a restore would replace")
@@ -36,6 +36,8 @@ def test_a_restore_brings_back_exactly_what_was_backed_up(stack):
 
 
 def test_a_new_shard_gets_its_slots_under_load_and_no_key_is_lost(stack):
+    with application_client(stack.access()) as client:
+        fill_all_types(client, "moving", KEYS_PER_TYPE)
     before = contents(stack.access())
     stack.configure(shards="4")
     with Load(stack.access(), "resharding", writers=2, pause=0.05) as load:

@@ -42,3 +42,4 @@ def test_a_primary_hands_over_on_sigterm_and_no_acknowledged_write_is_lost(stack
         stack.wait_healthy(access, HANG_SECONDS)
     assert roles(access)[old] == "replica"
     assert lost(access, load.ledger) == []
+    stack.script("switchover", "--to", old).ok()

@@ -29,7 +29,7 @@ def stack(request: pytest.FixtureRequest, image: str, tmp_path_factory: pytest.T
         yield made
 
 
-def test_an_image_laid_out_as_the_official_ones_is_pulled_and_passes_every_check(
+def check_an_image_laid_out_as_the_official_ones_is_pulled_and_passes_every_check(
     stack: Stack, image: str, record_property: Callable[[str, object], None]
 ) -> None:
     came = stack.up().ok()
@@ -42,7 +42,7 @@ def test_an_image_laid_out_as_the_official_ones_is_pulled_and_passes_every_check
     record_property(FIGURE, f"{stack.name}: pull and pulumi up {came.seconds:.1f} s, {counts.passed} checks passed")
 
 
-def test_the_server_has_the_user_id_of_that_image(stack: Stack) -> None:
+def check_the_server_has_the_user_id_of_that_image(stack: Stack) -> None:
     container = stack.container("node-1-1" if "cluster" in stack.name else "node-1")
     code, output = container.exec_run(["id", "-u"])
     assert (code, output) == (0, f"{USER_ID}\n".encode())
@@ -50,8 +50,14 @@ def test_the_server_has_the_user_id_of_that_image(stack: Stack) -> None:
     assert code != 0, "the image still has procps or iproute2, so this proves nothing"
 
 
-def test_a_restart_of_every_node_keeps_its_data_under_that_user_id(stack: Stack) -> None:
+def check_a_restart_of_every_node_keeps_its_data_under_that_user_id(stack: Stack) -> None:
     access = stack.access()
     for node in access.inventory.nodes:
         stack.container(node.name).restart(timeout=30)
     stack.wait_healthy(access, 60)
+
+
+def test_a_stack_runs_on_that_image(stack, image, record_property):
+    check_an_image_laid_out_as_the_official_ones_is_pulled_and_passes_every_check(stack, image, record_property)
+    check_the_server_has_the_user_id_of_that_image(stack)
+    check_a_restart_of_every_node_keeps_its_data_under_that_user_id(stack)

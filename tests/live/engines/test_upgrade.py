@@ -6,7 +6,6 @@ from typing import Any
 
 import pytest
 
-from tests.live.conftest import BASE
 from tests.live.faults import hang
 from tests.live.harness import Stack, deployed_stack, module_stack, throw_away_stack
 from tests.live.ledger import Load, fill, lost, wait_until_durable
@@ -25,7 +24,7 @@ SPEC = {
     "cluster": {"node_timeout_seconds": 2},
 }
 
-stack = module_stack(deployed_stack, "upgrade", SPEC)
+stack = module_stack(deployed_stack, "upgrade", {**SPEC, "engine": {"name": "redis", "version": "8.0"}})
 
 
 def versions(access: Access) -> dict[str, str]:
@@ -51,8 +50,9 @@ def assert_upgraded(stack: Stack, access: Access, old: str, new: str) -> None:
     stack.preview("--expect-no-changes").ok()
 
 
-def test_an_upgrade_replaces_node_by_node_and_loses_nothing(stack: Stack, access: Access) -> None:
-    assert_upgraded(stack, access, "7.0", "8.0")
+def test_an_upgrade_replaces_node_by_node_and_loses_nothing(make) -> None:
+    stack = make(SPEC)
+    assert_upgraded(stack, stack.access(), "7.0", "8.0")
 
 
 @pytest.mark.full
@@ -105,7 +105,9 @@ def test_a_downgrade_that_cannot_read_the_data_is_refused_in_preview(stack: Stac
     assert all(version.startswith("8.0.") for version in versions(access).values())
 
 
-def test_an_upgrade_whose_first_node_does_not_come_back_stops_there(stack: Stack, access: Access, broken_image: str) -> None:
+def test_an_upgrade_whose_first_node_does_not_come_back_stops_there_and_is_undone(
+    stack: Stack, access: Access, broken_image: str
+) -> None:
     before = ids(stack)
     stack.configure(**{"engine.image": broken_image})
     stack.up().failed().says(
@@ -116,10 +118,9 @@ def test_an_upgrade_whose_first_node_does_not_come_back_stops_there(stack: Stack
     assert len(observe_stack(access).answering) == len(access.inventory.nodes) - 1
     assert lost(access, fill(access, "meanwhile")) == []
 
-
-def test_setting_the_image_back_mends_it_and_touches_no_other_node(stack: Stack, access: Access) -> None:
     before = ids(stack)
-    stack.configure(**{"engine.image": BASE})
+    del stack.settings["engine.image"]
+    stack.configure()
     stack.up().ok()
     changed = {name for name, number in ids(stack).items() if before[name] != number}
     assert len(changed) == 1

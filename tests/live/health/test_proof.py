@@ -1,6 +1,6 @@
 """Proof that `redis-topologies verify` can fail: what it asserts is broken by hand, one thing at a time, and it names just that.
 
-Everything is put back, and the stack is green again at the end.
+Each test puts back what it has broken.
 """
 
 import json
@@ -124,18 +124,13 @@ def test_a_stopped_replica_is_found_and_the_rest_is_still_checked(stack: Stack, 
     stack.wait_healthy(access, 30)
 
 
-@pytest.mark.full
-def test_what_was_put_back_passes_again(stack: Stack) -> None:
-    verify(stack, AS_DECLARED)
-
-
-def test_a_stack_whose_nodes_are_all_stopped_is_not_up(stack: Stack, access: Access) -> None:
+def test_a_stack_whose_nodes_are_all_stopped_or_gone_is_not_up(make) -> None:
+    stack = make({"topology": "replication", "replicas": 1})
+    access = stack.access()
     containers = [stack.container(node.name) for node in access.inventory.nodes]
     for container in containers:
         container.kill()
     stack.script("verify").failed(NOT_UP).says("is not up", f"redis-topologies up --stack {stack.name}")
 
-
-def test_a_stack_without_outputs_is_not_up(stack: Stack) -> None:
     stack.destroy().ok()
     stack.script("verify").failed(NOT_UP).says("it is not up")

@@ -34,7 +34,7 @@ SLOW_SECONDS = 720
 """For a command on three hosts, where 96 idle nodes take half of a slow machine."""
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def stack(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
     with throw_away_stack("large", SPEC, tmp_path_factory.mktemp("large"), request.config) as made:
         yield made

@@ -79,19 +79,20 @@ def assert_settled(shop):
 
 
 @pytest.fixture(scope="module")
-def deployed(tmp_path_factory):
+def project(tmp_path_factory):
     with new_project(tmp_path_factory.mktemp("shop")) as made:
         made.init()
-        made.update(program()).ok()
-        made.command("cli", "SET", "kept", "yes").ok()
         yield made
 
 
 @pytest.fixture
-def shop(deployed):
-    """The stack, with a program that changes nothing."""
-    deployed.write(program(teams(deployed)[0]))
-    return deployed
+def shop(project):
+    """The running stack, with a program that changes nothing."""
+    if not project.objects():
+        project.update(program()).ok()
+        project.command("cli", "SET", "kept", "yes").ok()
+    project.write(program(teams(project)[0]))
+    return project
 
 
 @pytest.mark.parametrize("command", ["up", "preview", "refresh", "destroy"])
@@ -128,9 +129,10 @@ def test_options_are_set_survive_a_change_and_are_taken_away(shop):
 
 
 def test_retain_on_delete_is_refused_before_the_first_change(shop):
-    before = shop.objects()
+    team, before = teams(shop)[0], shop.objects()
     shop.write(program("retained", "retain_on_delete=True"))
     shop.command("up", "--skip-preview").failed(ExitCode.INVALID).says("remove the option retain_on_delete")
+    shop.update(program(team)).ok()
     assert shop.objects() == before
 
 

@@ -8,7 +8,9 @@ from topologies.errors import ExitCode
 
 NOISE = ("unhandled", "tries again", "update failed", "Traceback", "RuntimeError", "[redis-topologies]", "stops here", "error:")
 
-stack = module_stack(deployed_stack, "refusal", {"topology": "standalone", "persistence": {"policy": "none"}})
+SPEC = {"topology": "standalone", "persistence": {"policy": "none"}}
+
+stack = module_stack(deployed_stack, "refusal", SPEC)
 
 
 @pytest.mark.usefixtures("access")
@@ -32,7 +34,9 @@ def test_a_dry_run_makes_the_checks_and_stores_nothing(stack):
     assert (stack.stack_file.read_text(), stack.outputs(), {container.id for container in stack.containers()}) == before
 
 
-def test_the_consent_to_lose_data_lasts_for_one_update(stack, access):
+def test_the_consent_to_lose_data_lasts_for_one_update(make):
+    stack = make(SPEC)
+    access = stack.access()
     fill(access, "given-up", 10)
     stack.script("up", "--set", "limits.processes=998", "--accept-loss").ok().says("replacing node-1")
     fill(access, "kept", 10)
@@ -40,8 +44,9 @@ def test_the_consent_to_lose_data_lasts_for_one_update(stack, access):
 
 
 @pytest.mark.full
-def test_a_failure_of_docker_is_told_in_docker_s_words(stack, access):
-    """It takes the stack down, so it comes last."""
+def test_a_failure_of_docker_is_told_in_docker_s_words(make):
+    stack = make(SPEC)
+    access = stack.access()
     volume = f"redis-{stack.name}-config"
     holder = engine().containers.create(access.inventory.engine.image, volumes=[f"{volume}:/config"], network_mode="none")
     try:

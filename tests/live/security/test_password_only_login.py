@@ -6,7 +6,6 @@ import pytest
 import redis
 
 from tests.live.faults import kill_servers
-from tests.live.harness import throw_away_stack
 from tests.live.sandboxes import running_stack
 from tests.smoke.checks import HANG_SECONDS
 from tests.waiting import wait_until
@@ -117,71 +116,71 @@ def test_convergence_opens_the_login_only_when_acl_load_cannot_widen_it(start):
         assert_no_administrator(client)
 
 
-@pytest.mark.full
-class TestSentinel:
-    """The tests share one stack and run in order."""
+def check_it_is_turned_on_without_a_restart_at_nodes_and_sentinels(stack):
+    access, started = stack.access(), stack.container("node-1").attrs["State"]["StartedAt"]
+    assert all(refusal(access, node.name) for node in access.inventory.nodes)
+    stack.configure(password_only_login="true")
+    stack.up().ok()
+    assert stack.container("node-1").attrs["State"]["StartedAt"] == started
+    assert not any(refusal(access, node.name) for node in access.inventory.nodes)
+    assert stack.script("connection", "--url").ok().output.startswith("redis+sentinel://:")
+    with client_of(access) as client:
+        assert client.ping()
+        node_client(access, access.inventory.node("node-1")).acl_load()
+        assert_no_administrator(client)
+    sentinel = client_of(access, "sentinel-1")
+    assert sentinel.sentinel_get_master_addr_by_name("main")
+    with pytest.raises(redis.exceptions.NoPermissionError):
+        sentinel.sentinel_failover("main")
+    stack.script("verify").ok()
 
-    @pytest.fixture(scope="class")
-    @classmethod
-    def stack(cls, tmp_path_factory, pytestconfig):
-        spec = {"topology": "sentinel", "replicas": 1, "memory": {"maxmemory": "64mb"}}
-        with throw_away_stack("password", spec, tmp_path_factory.mktemp("password"), pytestconfig) as made:
-            made.up().ok()
-            yield made
 
-    def test_it_is_turned_on_without_a_restart_at_nodes_and_sentinels(self, stack):
-        access, started = stack.access(), stack.container("node-1").attrs["State"]["StartedAt"]
-        assert all(refusal(access, node.name) for node in access.inventory.nodes)
-        stack.configure(password_only_login="true")
+def check_a_node_that_is_closed_for_a_restore_refuses_it_also_after_a_restart(stack):
+    access = stack.access()
+    containers, nodes = Containers(access.inventory), access.inventory.data_nodes
+    close_nodes(access, containers, nodes, "backup")
+    assert all(refusal(access, node.name) for node in nodes)
+    stack.container("node-2").restart()
+
+    def not_following():
+        with contextlib.suppress(redis.RedisError):
+            if node_client(access, nodes[1]).info("replication")["master_link_status"] == "up":
+                return ""
+        return "no link"
+
+    wait_until("node-2 to follow", not_following, HANG_SECONDS)
+    assert "invalid username-password" in refusal(access, "node-2")
+    open_nodes(access, containers, nodes)
+    assert not any(refusal(access, node.name) for node in nodes)
+
+
+def check_a_rotation_replaces_its_password_and_keeps_its_connections(stack):
+    former = stack.access()
+    with client_of(former) as client:
+        connection = client.client_id()
+        stack.script("rotate", "passwords", "--user", "app", "--grace", "0s").ok()
+        assert client.client_id() == connection
+    access = stack.access()
+    assert all(refusal(former, node.name) and not refusal(access, node.name) for node in access.inventory.nodes)
+
+
+def check_it_is_turned_off_for_open_connections_too(stack):
+    access = stack.access()
+    with client_of(access) as client:
+        assert client.ping()
+        stack.configure(password_only_login="false")
         stack.up().ok()
-        assert stack.container("node-1").attrs["State"]["StartedAt"] == started
-        assert not any(refusal(access, node.name) for node in access.inventory.nodes)
-        assert stack.script("connection", "--url").ok().output.startswith("redis+sentinel://:")
-        with client_of(access) as client:
-            assert client.ping()
-            node_client(access, access.inventory.node("node-1")).acl_load()
-            assert_no_administrator(client)
-        sentinel = client_of(access, "sentinel-1")
-        assert sentinel.sentinel_get_master_addr_by_name("main")
-        with pytest.raises(redis.exceptions.NoPermissionError):
-            sentinel.sentinel_failover("main")
-        stack.script("verify").ok()
+        with pytest.raises(redis.ConnectionError):
+            client.ping()
+    stack.container("node-2").restart()
+    stack.wait_healthy(access, HANG_SECONDS)
+    assert all(refusal(access, node.name) for node in access.inventory.nodes)
 
-    def test_a_node_that_is_closed_for_a_restore_refuses_it_also_after_a_restart(self, stack):
-        access = stack.access()
-        containers, nodes = Containers(access.inventory), access.inventory.data_nodes
-        close_nodes(access, containers, nodes, "backup")
-        assert all(refusal(access, node.name) for node in nodes)
-        stack.container("node-2").restart()
 
-        def not_following():
-            with contextlib.suppress(redis.RedisError):
-                if node_client(access, nodes[1]).info("replication")["master_link_status"] == "up":
-                    return ""
-            return "no link"
-
-        wait_until("node-2 to follow", not_following, HANG_SECONDS)
-        assert "invalid username-password" in refusal(access, "node-2")
-        open_nodes(access, containers, nodes)
-        assert not any(refusal(access, node.name) for node in nodes)
-
-    def test_a_rotation_replaces_its_password_and_keeps_its_connections(self, stack):
-        former = stack.access()
-        with client_of(former) as client:
-            connection = client.client_id()
-            stack.script("rotate", "passwords", "--user", "app", "--grace", "0s").ok()
-            assert client.client_id() == connection
-        access = stack.access()
-        assert all(refusal(former, node.name) and not refusal(access, node.name) for node in access.inventory.nodes)
-
-    def test_it_is_turned_off_for_open_connections_too(self, stack):
-        access = stack.access()
-        with client_of(access) as client:
-            assert client.ping()
-            stack.configure(password_only_login="false")
-            stack.up().ok()
-            with pytest.raises(redis.ConnectionError):
-                client.ping()
-        stack.container("node-2").restart()
-        stack.wait_healthy(access, HANG_SECONDS)
-        assert all(refusal(access, node.name) for node in access.inventory.nodes)
+@pytest.mark.full
+def test_it_is_turned_on_and_off_at_a_sentinel_stack(make):
+    stack = make({"topology": "sentinel", "replicas": 1, "memory": {"maxmemory": "64mb"}})
+    check_it_is_turned_on_without_a_restart_at_nodes_and_sentinels(stack)
+    check_a_node_that_is_closed_for_a_restore_refuses_it_also_after_a_restart(stack)
+    check_a_rotation_replaces_its_password_and_keeps_its_connections(stack)
+    check_it_is_turned_off_for_open_connections_too(stack)

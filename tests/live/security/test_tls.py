@@ -2,15 +2,13 @@
 
 import subprocess
 import time
-from collections.abc import Iterator
 from pathlib import Path
-from typing import ClassVar
 
 import pytest
 
 from tests.explore import network
 from tests.live.faults import roles, wait_until_failed
-from tests.live.harness import ROOT, Stack, engine, run_infra, throw_away_stack
+from tests.live.harness import ROOT, Stack, deployed_stack, engine, run_infra, throw_away_stack
 from tests.live.ledger import Load, fill, lost
 from tests.live.lifecycle import FAST, UP_SECONDS
 from tests.unit.security.company import issued, write
@@ -27,100 +25,86 @@ LIFE_SECONDS = 120
 NOBODY = ("setpriv", "--reuid=65534", "--regid=65534", "--clear-groups")
 
 
-class Switching:
-    """Subclassed by each topology; the tests run in this order on one stack."""
-
-    topology: ClassVar[str]
-    engine: ClassVar[dict[str, str]] = {}
-
-    @pytest.fixture(scope="class")
-    @classmethod
-    def stack(cls, request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
-        spec, folder = ROOT / "configs" / f"{cls.topology}.yaml", tmp_path_factory.mktemp("tls")
-        settings = {**SMALL, **FAST.get(cls.topology, {}), **cls.engine, "tls": "off"}
-        with throw_away_stack(f"tls-{cls.topology}", spec, folder, request.config, **settings) as made:
-            made.up().ok()
-            yield made
-
-    def test_tls_is_switched_on_beside_plaintext(self, stack: Stack) -> None:
-        stack.configure(tls="required")
-        stack.up().failed().says("use tls: preferred first")
-        self.switch(stack, "preferred")
-
-    def test_private_keys_are_for_the_nodes_alone(self, stack: Stack) -> None:
-        exported = stack.pulumi("stack", "export", "--stack", stack.name).ok().output
-        assert "BEGIN CERTIFICATE" in exported
-        assert "PRIVATE KEY" not in exported
-        files = Path(engine().volumes.get(f"redis-{stack.name}-config").attrs["Mountpoint"])
-        key = files / stack.access().inventory.nodes[0].name / "tls.pem"
-        assert "PRIVATE KEY" in key.read_text()
-        by_another_user = subprocess.run([*NOBODY, "cat", key], capture_output=True, text=True, check=False)
-        assert "Permission denied" in by_another_user.stderr
-
-    def test_plaintext_is_switched_off(self, stack: Stack) -> None:
-        access = self.switch(stack, "required")
-        assert all(node.plain_port == 0 for node in access.inventory.nodes)
-
-    def test_openssl_accepts_every_node_under_its_addresses_alone(self, stack: Stack, tmp_path: Path) -> None:
-        inventory, ca = stack.access().inventory, tmp_path / "ca.crt"
-        ca.write_text(inventory.ca)
-        for node in inventory.nodes:
-            for host, port in (endpoint(node), (node.address, node.port)):
-                assert accepted_by_openssl(host, port, ca, host), f"{node.name} at {host}"
-        assert not accepted_by_openssl(*endpoint(node), ca, "192.0.2.1")
-        ca.write_text(issued("Other").pem)
-        assert not accepted_by_openssl(*endpoint(node), ca, node.host)
-
-    def test_an_encrypted_stack_passes_the_suite_of_make_verify(self, stack: Stack) -> None:
-        result, counts = run_infra(stack)
-        result.ok()
-        assert counts.others == 0, counts
-
-    def test_the_way_back_loses_nothing_either(self, stack: Stack) -> None:
-        self.switch(stack, "preferred")
-        self.switch(stack, "off")
-
-    @staticmethod
-    def switch(stack: Stack, mode: str) -> Access:
-        """Change the mode while clients of the former one write. None loses a write, or is shut out before the next step."""
-        before = stack.access()
-        with Load(before, f"to-{mode}") as load:
-            load.wait_for(100)
-            stack.configure(tls=mode)
-            stack.up().ok()
-            written = len(load.ledger.acknowledged)
-            if mode == "preferred":
-                load.wait_for(written + 100)
-        after = stack.access()
-        stack.wait_healthy(after, UP_SECONDS)
-        assert lost(after, load.ledger) == []
-        return after
+def check_tls_is_switched_on_beside_plaintext(stack: Stack) -> None:
+    stack.configure(tls="required")
+    stack.up().failed().says("use tls: preferred first")
+    switch(stack, "preferred")
 
 
-class TestCluster(Switching):
-    topology = "cluster"
+def check_private_keys_are_for_the_nodes_alone(stack: Stack) -> None:
+    exported = stack.pulumi("stack", "export", "--stack", stack.name).ok().output
+    assert "BEGIN CERTIFICATE" in exported
+    assert "PRIVATE KEY" not in exported
+    files = Path(engine().volumes.get(f"redis-{stack.name}-config").attrs["Mountpoint"])
+    key = files / stack.access().inventory.nodes[0].name / "tls.pem"
+    assert "PRIVATE KEY" in key.read_text()
+    by_another_user = subprocess.run([*NOBODY, "cat", key], capture_output=True, text=True, check=False)
+    assert "Permission denied" in by_another_user.stderr
 
 
-@pytest.mark.full
-class TestReplication(Switching):
-    topology = "replication"
+def check_plaintext_is_switched_off(stack: Stack) -> None:
+    access = switch(stack, "required")
+    assert all(node.plain_port == 0 for node in access.inventory.nodes)
 
 
-@pytest.mark.full
-class TestStandalone(Switching):
-    topology = "standalone"
+def check_openssl_accepts_every_node_under_its_addresses_alone(stack: Stack, tmp_path: Path) -> None:
+    inventory, ca = stack.access().inventory, tmp_path / "ca.crt"
+    ca.write_text(inventory.ca)
+    for node in inventory.nodes:
+        for host, port in (endpoint(node), (node.address, node.port)):
+            assert accepted_by_openssl(host, port, ca, host), f"{node.name} at {host}"
+    assert not accepted_by_openssl(*endpoint(node), ca, "192.0.2.1")
+    ca.write_text(issued("Other").pem)
+    assert not accepted_by_openssl(*endpoint(node), ca, node.host)
 
 
-@pytest.mark.full
-class TestValkeySentinel(Switching):
-    topology = "sentinel"
-    engine = VALKEY
+def check_an_encrypted_stack_passes_the_suite_of_make_verify(stack: Stack) -> None:
+    result, counts = run_infra(stack)
+    result.ok()
+    assert counts.others == 0, counts
 
 
-@pytest.mark.full
-class TestOldRedisCluster(Switching):
-    topology = "cluster"
-    engine: ClassVar[dict[str, str]] = {"engine.version": "7.0"}
+def check_the_way_back_loses_nothing_either(stack: Stack) -> None:
+    switch(stack, "preferred")
+    switch(stack, "off")
+
+
+@pytest.mark.separate(seconds=120)
+@pytest.mark.parametrize(
+    ("topology", "engine_settings"),
+    [
+        pytest.param("cluster", {}, id="cluster"),
+        pytest.param("replication", {}, id="replication", marks=pytest.mark.full),
+        pytest.param("standalone", {}, id="standalone", marks=pytest.mark.full),
+        pytest.param("sentinel", VALKEY, id="valkey-sentinel", marks=pytest.mark.full),
+        pytest.param("cluster", {"engine.version": "7.0"}, id="old-redis-cluster", marks=pytest.mark.full),
+    ],
+)
+def test_tls_is_switched_on_and_off(topology, engine_settings, tmp_path, pytestconfig):
+    settings = {**SMALL, **FAST.get(topology, {}), **engine_settings, "tls": "off"}
+    with deployed_stack(f"tls-{topology}", ROOT / "configs" / f"{topology}.yaml", tmp_path, pytestconfig, **settings) as stack:
+        check_tls_is_switched_on_beside_plaintext(stack)
+        check_private_keys_are_for_the_nodes_alone(stack)
+        check_plaintext_is_switched_off(stack)
+        check_openssl_accepts_every_node_under_its_addresses_alone(stack, tmp_path)
+        check_an_encrypted_stack_passes_the_suite_of_make_verify(stack)
+        check_the_way_back_loses_nothing_either(stack)
+
+
+def switch(stack: Stack, mode: str) -> Access:
+    """Change the mode while clients of the former one write. None loses a write, or is shut out before the next step."""
+    before = stack.access()
+    with Load(before, f"to-{mode}") as load:
+        load.wait_for(100)
+        stack.configure(tls=mode)
+        stack.up().ok()
+        written = len(load.ledger.acknowledged)
+        if mode == "preferred":
+            load.wait_for(written + 100)
+    after = stack.access()
+    stack.wait_healthy(after, UP_SECONDS)
+    assert lost(after, load.ledger) == []
+    return after
 
 
 @pytest.mark.full

@@ -1,7 +1,4 @@
-"""Refusals that no other test meets. Each names a command, and that command does what the refusal promises.
-
-The tests share one stack, and run in this order.
-"""
+"""Refusals that no other test meets. Each names a command, and that command does what the refusal promises."""
 
 import shutil
 import subprocess
@@ -24,7 +21,9 @@ pytestmark = pytest.mark.full
 
 PROGRAM = (sys.executable, "-m", "topologies.commands")
 GRACE_SECONDS = 5
-stack = module_stack(deployed_stack, "advice", {"topology": "standalone", "persistence": {"policy": "none"}})
+IN_MEMORY = {"topology": "standalone", "persistence": {"policy": "none"}}
+
+stack = module_stack(deployed_stack, "advice", IN_MEMORY)
 
 
 def test_a_name_that_fits_no_stack_is_corrected(stack, tmp_path):
@@ -46,7 +45,8 @@ def test_the_doctor_names_what_cli_lacks(stack, tmp_path):
     follow(Remedy.DOCTOR, refusal.failed(), env).ok().says("docker command")
 
 
-def test_a_drill_that_would_delete_data_runs_once_that_is_allowed(stack, tmp_path):
+def test_a_drill_that_would_delete_data_runs_once_that_is_allowed(make, tmp_path):
+    stack = make(IN_MEMORY)
     fill(stack.access(), "only-in-memory", 10)
     refusal = run_drill(stack, "crash-restart", tmp_path).failed(ExitCode.MISSED).says("would delete the data")
     follow(Remedy.ALLOW_LOSS, refusal, stack.env).ok()
@@ -65,9 +65,8 @@ def test_a_rotation_that_was_killed_is_finished_before_a_drill(stack, tmp_path):
     assert not any(login.also_valid for login in stack.access().inventory.logins.values())
 
 
-def test_the_subnet_changes_after_down_and_the_data_stays(stack):
-    stack.write_spec({"topology": "standalone"})
-    stack.script("up").ok()
+def test_the_subnet_changes_after_down_and_the_data_stays(make):
+    stack = make({"topology": "standalone"})
     ledger, subnet = fill(stack.access(), "kept", 10), str(default_subnet(preferred_index(fresh_name("other"))))
     refusal = stack.script("up", "--set", f"network.subnet={subnet}").failed(ExitCode.INVALID)
     follow(Remedy.DOWN, refusal, stack.env).ok()
@@ -85,7 +84,9 @@ def test_a_secret_is_stored_encrypted(stack):
     stack.pulumi("config", "rm", name, "--stack", stack.name).ok()
 
 
-def test_kept_data_that_does_not_fit_the_spec_is_deleted(stack):
+def test_kept_data_that_does_not_fit_the_spec_is_deleted(make):
+    stack = make({"topology": "standalone"})
+    fill(stack.access(), "kept", 10)
     stack.script("down").ok()
     stack.write_spec({"topology": "cluster", "replicas": 0})
     refusal = stack.script("up").failed(ExitCode.INVALID).says("does not fit")

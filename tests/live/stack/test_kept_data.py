@@ -32,13 +32,13 @@ def ask(stack: Stack, *command: str) -> object:
         link.close()
 
 
-def test_a_limit_below_the_data_is_refused_for_a_stopped_node(stack: Stack) -> None:
+def check_a_limit_below_the_data_is_refused_for_a_stopped_node(stack: Stack) -> None:
     stack.container("node-1").stop()
     stack.configure(**{"memory.maxmemory": "24mb"})
     stack.up().failed().says(REFUSAL)
 
 
-def test_and_for_kept_volumes_but_one_that_has_room_is_accepted(stack: Stack) -> None:
+def check_a_limit_below_kept_data_is_refused_and_one_with_room_is_accepted(stack: Stack) -> None:
     stack.destroy().ok()
     stack.up().failed().says(REFUSAL)
     stack.configure(topology="cluster", **{"memory.maxmemory": "128mb"})
@@ -49,7 +49,7 @@ def test_and_for_kept_volumes_but_one_that_has_room_is_accepted(stack: Stack) ->
     assert ask(stack, "DBSIZE") == KEYS
 
 
-def test_a_snapshot_from_before_persistence_was_switched_off_does_not_come_back(stack: Stack) -> None:
+def check_a_snapshot_from_before_persistence_was_switched_off_does_not_come_back(stack: Stack) -> None:
     stack.configure(**{"persistence.policy": "none"})
     stack.up().ok()
     ask(stack, "FLUSHALL")
@@ -57,7 +57,7 @@ def test_a_snapshot_from_before_persistence_was_switched_off_does_not_come_back(
     assert ask(stack, "DBSIZE") == 0
 
 
-def test_a_node_that_was_removed_by_hand_and_then_from_the_spec_comes_back_without_its_files(stack: Stack) -> None:
+def check_a_node_that_was_removed_by_hand_and_then_from_the_spec_comes_back_without_its_files(stack: Stack) -> None:
     stack.configure(topology="replication", replicas="1", **{"persistence.policy": "aof"})
     stack.up().ok()
     stack.container("node-2").remove(force=True)
@@ -66,3 +66,11 @@ def test_a_node_that_was_removed_by_hand_and_then_from_the_spec_comes_back_witho
     stack.configure(topology="replication", replicas="1")
     stack.up().ok()
     assert b"server.conf is from earlier settings" in stack.container("node-2").logs()
+
+
+@pytest.mark.separate(seconds=100)
+def test_the_data_of_a_stack_through_changes_of_its_spec(stack):
+    check_a_limit_below_the_data_is_refused_for_a_stopped_node(stack)
+    check_a_limit_below_kept_data_is_refused_and_one_with_room_is_accepted(stack)
+    check_a_snapshot_from_before_persistence_was_switched_off_does_not_come_back(stack)
+    check_a_node_that_was_removed_by_hand_and_then_from_the_spec_comes_back_without_its_files(stack)

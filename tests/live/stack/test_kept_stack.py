@@ -47,7 +47,7 @@ def up_at_terminal(stack: Stack, answer: str) -> tuple[int, str]:
     return done.returncode, shown
 
 
-def test_a_clone_without_the_settings_is_refused_by_pulumi_and_gets_them_from_up(stack: Stack) -> None:
+def check_a_clone_without_the_settings_is_refused_by_pulumi_and_gets_them_from_up(stack: Stack) -> None:
     before, containers = stack.outputs(), {container.id for container in stack.containers()}
     stack.stack_file.unlink()
     config(stack, "set", "spec", str(stack.spec))
@@ -61,7 +61,7 @@ def test_a_clone_without_the_settings_is_refused_by_pulumi_and_gets_them_from_up
     assert {container.id for container in stack.containers()} == containers
 
 
-def test_a_removal_is_confirmed_at_a_terminal_and_an_outdated_clone_does_not_undo_it(stack: Stack) -> None:
+def check_a_removal_is_confirmed_at_a_terminal_and_an_outdated_clone_does_not_undo_it(stack: Stack) -> None:
     outdated = stack.stack_file.read_text()
     config(stack, "rm", "users.reports")
     code, shown = up_at_terminal(stack, "n")
@@ -73,7 +73,7 @@ def test_a_removal_is_confirmed_at_a_terminal_and_an_outdated_clone_does_not_und
     stack.preview().failed().says("no users.reports")
 
 
-def test_kept_data_keeps_its_passwords_and_its_authority(stack: Stack) -> None:
+def check_kept_data_keeps_its_passwords_and_its_authority(stack: Stack) -> None:
     access = stack.access()
     before, ledger = stack.outputs(), fill(access, "kept", 100)
     assert "on_destroy" not in stack.script("down").ok().text
@@ -83,7 +83,7 @@ def test_kept_data_keeps_its_passwords_and_its_authority(stack: Stack) -> None:
     assert lost(access, ledger) == []
 
 
-def test_so_it_does_with_plain_pulumi_and_nothing_stands_in_the_clear(stack: Stack) -> None:
+def check_plain_pulumi_keeps_them_too_and_nothing_stands_in_the_clear(stack: Stack) -> None:
     before = stack.outputs()
     for name in tags(stack):
         stack.pulumi("stack", "tag", "rm", name, "--stack", stack.name).ok()
@@ -95,7 +95,7 @@ def test_so_it_does_with_plain_pulumi_and_nothing_stands_in_the_clear(stack: Sta
     stack.preview("--expect-no-changes").ok()
 
 
-def test_the_record_of_an_earlier_down_does_not_count_for_a_stack_that_only_lost_its_containers(stack: Stack) -> None:
+def check_the_record_of_an_earlier_down_does_not_count_for_a_stack_that_only_lost_its_containers(stack: Stack) -> None:
     config(stack, "set", "users.later", REPORTS)
     stack.up().ok()
     before = stack.outputs()["credentials"]
@@ -105,7 +105,17 @@ def test_the_record_of_an_earlier_down_does_not_count_for_a_stack_that_only_lost
     assert stack.outputs()["credentials"] == before
 
 
-def test_deleting_the_data_deletes_its_passwords(stack: Stack) -> None:
+def check_deleting_the_data_deletes_its_passwords(stack: Stack) -> None:
     stack.container("node-1").remove(force=True)  # Pulumi must not stumble over that
     stack.script("down", "--data", "delete").ok()
     assert (stack.volumes(), tags(stack)) == ([], {})
+
+
+@pytest.mark.separate(seconds=120)
+def test_a_stack_remembers_until_its_data_is_deleted(stack):
+    check_a_clone_without_the_settings_is_refused_by_pulumi_and_gets_them_from_up(stack)
+    check_a_removal_is_confirmed_at_a_terminal_and_an_outdated_clone_does_not_undo_it(stack)
+    check_kept_data_keeps_its_passwords_and_its_authority(stack)
+    check_plain_pulumi_keeps_them_too_and_nothing_stands_in_the_clear(stack)
+    check_the_record_of_an_earlier_down_does_not_count_for_a_stack_that_only_lost_its_containers(stack)
+    check_deleting_the_data_deletes_its_passwords(stack)

@@ -76,6 +76,7 @@ def test_keys_of_one_are_unknown_to_the_other_and_survive_its_end(first: Stack, 
     second.destroy().ok()
     assert lost(one, kept) == []
     first.wait_healthy(one, UP_SECONDS)
+    second.up().ok()
 
 
 @pytest.mark.parametrize("topology", ["replication", "sentinel", "cluster"])
