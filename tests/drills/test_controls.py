@@ -71,7 +71,7 @@ def show_row(record_property: Callable[[str, object], None]) -> ShowRow:
 
 
 class Controls:
-    """Subclassed for each topology; tests run in the order in which they stand, first on the intact stack."""
+    """Subclassed for each topology."""
 
     topology: ClassVar[Topology]
 

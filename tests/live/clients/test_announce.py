@@ -1,4 +1,4 @@
-"""A cluster with `network.announce` serves unmodified clients on the host. The tests share one stack and run in order."""
+"""A cluster with `network.announce` serves unmodified clients on the host."""
 
 import json
 import subprocess
@@ -68,11 +68,13 @@ def test_it_verifies(stack):
 
 
 def test_a_stopped_primary_hands_over_and_comes_back_as_a_replica(stack):
-    access, container = stack.access(), stack.container("node-1-1")
+    access = stack.access()
+    primary, replica = sorted(("node-1-1", "node-1-2"), key=roles(access).get)
+    container = stack.container(primary)
     container.restart()
     assert b"handed over" in container.logs()
     stack.wait_healthy(access, HANG_SECONDS)
-    assert roles(access)["node-1-2"] == "primary"
+    assert roles(access)[replica] == "primary"
     assert_serves(stack, "localhost")
 
 
@@ -89,13 +91,13 @@ def test_a_backup_is_restored(stack):
     assert_serves(stack, "localhost")
 
 
-@pytest.mark.parametrize("shards", ["4", "3"])
-def test_shards_come_and_go_under_load(stack, shards):
-    stack.configure(shards=shards)
-    with Load(stack.access(), f"shards-{shards}", writers=1, pause=0.05) as load:
-        stack.up().ok()
-    assert lost(stack.access(), load.ledger) == []
-    assert_serves(stack, "localhost")
+def test_shards_come_and_go_under_load(stack):
+    for shards in ("4", "3"):
+        stack.configure(shards=shards)
+        with Load(stack.access(), f"shards-{shards}", writers=1, pause=0.05) as load:
+            stack.up().ok()
+        assert lost(stack.access(), load.ledger) == []
+        assert_serves(stack, "localhost")
 
 
 def test_a_running_redis_moves_in(stack):
@@ -107,15 +109,14 @@ def test_a_running_redis_moves_in(stack):
     assert_serves(stack, "localhost")
 
 
-def test_another_name_replaces_no_node(stack):
+def test_another_name_replaces_no_node_and_removing_it_needs_the_stack_down(make):
+    stack = make(SPEC)
     before = stack.container("node-2-1").id
     stack.configure(**{"network.announce": "redis.example.com"})
     stack.up().ok()
     assert stack.container("node-2-1").id == before
     assert cli(stack, "redis.example.com", network="host", extra_hosts={"redis.example.com": "127.0.0.1"}) == ["OK"] * len(KEYS)
 
-
-def test_removing_the_name_is_refused_until_the_stack_is_down_and_then_keeps_the_data(stack):
     ledger = fill(stack.access(), "last", 200)
     stack.configure(**{"network.announce": "null"})
     stack.up().failed().says("cannot change while it is up")

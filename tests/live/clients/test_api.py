@@ -4,6 +4,7 @@ import http.client
 import json
 import subprocess
 import sys
+import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
@@ -112,6 +113,8 @@ def test_too_many_logins_are_refused_with_the_time_to_come_back(port: int) -> No
     answers = [ask(port, "POST", f"/login?user=guest-{number}") for number in range(LIMIT + 20)]
     refused = [answer for answer in answers if answer.status == 429]
     assert refused and all(1 <= int(answer.headers["retry-after"]) <= 11 for answer in refused)
+    time.sleep(int(refused[-1].headers["retry-after"]))
+    log_in(port, "ann")
 
 
 @pytest.mark.full

@@ -73,3 +73,4 @@ def test_a_takeover_publishes_the_new_primary_and_leaves_the_old_one_stopped(sta
     stack.script("switchover", "--takeover").ok()
     write(url_of(stack))
     assert stack.container(old).status == "exited"
+    stack.script("up").ok()

@@ -82,6 +82,9 @@ def test_three_shards_become_another_shape(
 ) -> None:
     monkeypatch.setattr(stream, "LARGE_BYTES", 20_000)  # so that the large ones are copied in parts
     files, expected = source
+    with application_client(access, user="admin") as admin:
+        admin.flushall()
+        admin.function_flush()
     done = copy_into_closed_stack(access, [snapshot_file(path, str(number)) for number, path in enumerate(files)], False, "files")
     assert done.keys == expected.all.keys
     found = digest_stack(access, BOUNDARIES)

@@ -1,4 +1,4 @@
-"""The endpoint of a replication with TLS, through the changes of a stack's life. Each test goes on from the one before."""
+"""The endpoint of a replication with TLS, through the changes of a stack's life."""
 
 import sys
 
@@ -14,10 +14,10 @@ pytestmark = pytest.mark.full
 
 SPEC = {"topology": "replication", "replicas": 1, "tls": "required"}
 
-stack = module_stack(deployed_stack, "endpoint", SPEC)
+stack = module_stack(deployed_stack, "endpoint", {**SPEC, "endpoint": {}})
 
 
-def test_one_line_adds_an_endpoint_and_replaces_no_node(stack):
+def check_one_line_adds_an_endpoint_and_replaces_no_node(stack):
     before = {container.id for container in stack.containers() if container.status == "running"}
     stack.write_spec({**SPEC, "endpoint": {}})
     stack.up().ok()
@@ -25,7 +25,7 @@ def test_one_line_adds_an_endpoint_and_replaces_no_node(stack):
     stack.script("verify").ok()
 
 
-def test_the_url_follows_a_switchover_and_a_handover_without_readonly(stack):
+def check_the_url_follows_a_switchover_and_a_handover_without_readonly(stack):
     access, url = stack.access(), stack.script("connection", "--url").ok().output
     with Writers(stack) as writers:
         writers.go_on()
@@ -41,10 +41,33 @@ def test_the_url_follows_a_switchover_and_a_handover_without_readonly(stack):
     assert stack.script("connection", "--url").ok().output == url
 
 
+def check_scaling_and_adding_sentinels_close_no_connection(stack):
+    with undisturbed_subscriber(stack):
+        stack.write_spec({**SPEC, "endpoint": {}, "topology": "sentinel", "replicas": 2})
+        stack.up().ok()
+    access = stack.access()
+    replicas = {"node-1", "node-2", "node-3"} - {primary_of(access)}
+    assert {node_of(client_of(stack, "read_url"), access) for _ in range(2)} == replicas
+
+
+def check_the_endpoint_follows_the_sentinels_that_were_added(stack):
+    old = stack.container(primary_of(stack.access()))
+    old.kill()
+    assert client_of(stack).set("after-the-crash", 1)
+    old.start()
+    stack.wait_healthy(stack.access(), SECONDS)
+
+
+def test_an_endpoint_is_added_and_follows_the_changes_of_its_stack(make):
+    stack = make(SPEC)
+    check_one_line_adds_an_endpoint_and_replaces_no_node(stack)
+    check_the_url_follows_a_switchover_and_a_handover_without_readonly(stack)
+    check_scaling_and_adding_sentinels_close_no_connection(stack)
+    check_the_endpoint_follows_the_sentinels_that_were_added(stack)
+
+
 @pytest.mark.parametrize("is_demoted", [False, True], ids=["two primaries", "after the demotion"])
 def test_up_ends_a_switchover_that_died_and_loses_nothing(stack, monkeypatch, is_demoted):
-    stack.write_spec({**SPEC, "endpoint": {}})  # without one, plain `pulumi up` leaves the URL at the demoted node
-    stack.up().ok()
     access, demote = stack.access(), switchover._follow
     (name,) = {"node-1", "node-2"} - {primary_of(access)}
 
@@ -69,20 +92,3 @@ def test_up_ends_a_switchover_that_died_and_loses_nothing(stack, monkeypatch, is
     if not is_demoted:  # the successor has kept its files, because the expiry is not in the primary's history
         run([sys.executable, "-m", "topologies.commands", "kept", "merge", "--stack", stack.name], stack.env).ok()
     stack.script("status").ok()
-
-
-def test_scaling_and_adding_sentinels_close_no_connection(stack):
-    with undisturbed_subscriber(stack):
-        stack.write_spec({**SPEC, "endpoint": {}, "topology": "sentinel", "replicas": 2})
-        stack.up().ok()
-    access = stack.access()
-    replicas = {"node-1", "node-2", "node-3"} - {primary_of(access)}
-    assert {node_of(client_of(stack, "read_url"), access) for _ in range(2)} == replicas
-
-
-def test_the_endpoint_follows_the_sentinels_that_were_added(stack):
-    old = stack.container(primary_of(stack.access()))
-    old.kill()
-    assert client_of(stack).set("after-the-crash", 1)
-    old.start()
-    stack.wait_healthy(stack.access(), SECONDS)

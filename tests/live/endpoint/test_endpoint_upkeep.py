@@ -36,3 +36,5 @@ def test_an_alert_fires_while_the_endpoint_is_down(stack):
     wait_until("the metric", lambda: "" if query(f'redis_endpoint_up{{stack="{stack.name}"}} == 1') else "missing", SECONDS, 1)
     stack.container("endpoint").stop()
     wait_until("the alert", lambda: "" if "RedisEndpointDown" in firing(stack.name) else "not firing", SECONDS, 1)
+    stack.up().ok()
+    assert client_of(stack).ping()

@@ -78,3 +78,4 @@ def test_a_managed_service_forbids_most_of_it(stack: Stack) -> None:
             migrate(stack, "cut-over", "--stopped", password=PASSWORD).failed().says("still write")
         migrate(stack, "cut-over", "--stopped", password=PASSWORD).ok()
         assert load.problems(plain_client(access)) == []
+        migrate(stack, "confirm").ok()

@@ -53,6 +53,11 @@ def filled(access: Access) -> None:
                 assert links[owners[key_slot(key)]].raw([("SET", key, b"value")], database) == [b"OK"]
 
 
+@pytest.fixture(autouse=True)
+def even_shares(access: Access) -> None:
+    carry_out(access, propose(access), report=lambda _: None)
+
+
 def stored(access: Access, database: int) -> list[bytes]:
     found: list[bytes] = []
     for node in access.inventory.data_nodes:
@@ -82,6 +87,7 @@ def test_slots_move_with_the_keys_of_every_database(access: Access, method: Any)
 
 
 def test_valkey_gives_its_keys_away_in_steps(access, monkeypatch):
+    carry_out(access, propose(access, {ONE: 0.0}), report=lambda _: None)
     monkeypatch.setattr("topologies.operations.reshard.atomic_migration.VALKEY_BATCH_KEYS", 100)
     proposal, moved = propose(access, measure="keys"), [0]
     result = carry_out(access, proposal, report=lambda _: None, watch=lambda progress: moved.append(progress.keys))

@@ -223,7 +223,7 @@ def test_a_server_that_hangs_is_started_again(was: str, stack: Stack, access: Ac
     assert done["did"] == [f"{victim} was started again and answers"]
     stack.wait_healthy(access, 30)
     if was == "primary":
-        stack.script("switchover", "--to", victim).ok()  # as the tests after this one expect it
+        stack.script("switchover", "--to", victim).ok()
     assert lost(access, ledger) == []
 
 
@@ -289,3 +289,5 @@ def test_after_the_loss_of_most_primaries_replicas_take_over_when_they_are_told_
     assert len(set(stored(access, assert_whole(access)))) >= KEYS
     assert lost(access, ledger) == []
     wait_until("one primary per shard", lambda: "" if len(look(access).primaries) == 3 else "not yet", 10)
+    for name in victims:
+        stack.script("switchover", "--to", name).ok()

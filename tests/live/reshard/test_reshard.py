@@ -71,12 +71,13 @@ def test_a_mover_killed_at_any_instant_is_continued_to_a_whole_cluster(access: A
     assert lost(access, ledger) == []
     assert lost(access, load.ledger) == []
     assert len(stored(access, live)) >= KEYS + len(load.ledger.acknowledged)
+    carry_out(access, propose(access), report=lambda _: None)
 
 
 def test_an_aborted_move_goes_back(access: Access, stack: Stack) -> None:
     before = look(access).owners
     ledger = fill(access, "aborted", KEYS)
-    full = str(access.inventory.node(before[0]).shard)  # shard 3 may be empty by now, and nothing would move
+    full = str(access.inventory.node(before[0]).shard)
     kill_in_the_middle(access, {full: 0.0})
     stack.script("reshard", "abort", "--back").ok().says("none is open")
     live = assert_whole(access)
@@ -222,8 +223,13 @@ def test_a_switchover_in_the_middle_of_a_move_only_delays_it(access: Access, sta
 
 
 @pytest.mark.full
-def test_a_replica_that_is_elected_while_slots_change_hands_does_not_take_them_back(access: Access) -> None:
-    """It would win with a higher epoch, and the target would delete the keys that it has just got."""
+def test_a_replica_that_is_elected_while_slots_change_hands_does_not_take_them_back(tmp_path) -> None:
+    with running_stack("elected", SPEC, tmp_path) as stack:
+        check_elections_take_no_slots_back(stack.access())
+
+
+def check_elections_take_no_slots_back(access: Access) -> None:
+    """An elected replica would win with a higher epoch, and the target would delete the keys that it has just got."""
     ledger = fill(access, "elected", KEYS)
     for number in range(ELECTIONS):
         live = look(access)

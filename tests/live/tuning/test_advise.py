@@ -20,7 +20,7 @@ SPEC = {
 }
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def stack(tmp_path_factory: pytest.TempPathFactory, pytestconfig: pytest.Config) -> Iterator[Stack]:
     with running_stack("advise", SPEC, tmp_path_factory.mktemp("advise"), pytestconfig) as made:
         client: Any = application_client(made.access())

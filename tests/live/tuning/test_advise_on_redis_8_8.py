@@ -14,7 +14,7 @@ pytestmark = pytest.mark.live
 SPEC = {"topology": "standalone", "engine": {"version": "8.8"}, "memory": {"maxmemory": "64mb"}}
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def stack(tmp_path_factory, pytestconfig):
     with running_stack("newest", SPEC, tmp_path_factory.mktemp("newest"), pytestconfig) as made:
         yield made
