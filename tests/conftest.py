@@ -43,6 +43,9 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         "--tls", action="store_true", help="let throw-away stacks use `tls: required` where a test does not say otherwise"
     )
     group.addoption("--keep-failed", action="store_true", help="leave the stacks of failed live tests standing")
+    group.addoption(
+        "--reverse", action="store_true", help="run the tests in reverse order, to show that none needs an earlier one"
+    )
     group.addoption("--part", metavar="K/N", default="1/1", help="run the K-th of N parts of about equal length")
 
 
@@ -82,6 +85,8 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     kept = set(parts.part_of(wanted, config.getoption("--part")))
     config.hook.pytest_deselected(items=[item for item in items if item not in kept])
     items[:] = [item for item in items if item in kept]
+    if config.getoption("--reverse"):
+        items.reverse()
 
 
 @pytest.fixture(scope="session")

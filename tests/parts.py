@@ -31,7 +31,7 @@ def scope_of(test: str) -> str:
 
 
 def group_of(item: pytest.Item) -> str:
-    """Tests of a class or file share a stack and depend on their order, so they stay in one part unless marked otherwise."""
+    """Tests of a class or file may share a stack, so they stay in one part unless marked otherwise."""
     if item.get_closest_marker("separate"):
         return item.nodeid
     if marker := item.get_closest_marker("stack_per"):
