@@ -94,18 +94,30 @@ continues_history() {
         primary=$(printf '%s\n' "$info" | field master_host)
         learn_reach "$history" "$primary"
         grep -qs "^$ENDLESS " "$HISTORIES/$history.reached"
+    elif [ "$received" != "$received_before" ]; then # The slots that it imports count as received, too.
+        [ "$received_before" = 0 ] && has_never_replicated "$info"
     else # A primary changes its id by itself, for example at its start. Its data is the same if it has received nothing.
-        [ "$received" = "$received_before" ]
+        return 0
     fi
 }
 
-# has_only_branched INFO: true if the server has changed its history by promotions alone. It remembers just one former id, so two
-# promotions between reviews hide the pinned history. A full sync would have replaced the pinned files, or be about to.
-has_only_branched() {
+# has_never_replicated INFO: true for a primary without the former id that a promotion leaves, and without a backlog for replicas.
+has_never_replicated() {
     local info="$1"
     case $info in
-        *second_repl_offset:[0-9]*) ;;
-        *) return 1 ;; # It has no former id.
+        *second_repl_offset:-1*repl_backlog_active:0*) return 0 ;;
+        *) return 1 ;;
+    esac
+}
+
+# has_only_changed_id INFO: true if the server has got another id, but no other data. It remembers just one former id, so two promotions
+# between reviews hide the pinned history, and a primary's first replica does too. A full sync would have replaced the pinned files,
+# or be about to.
+has_only_changed_id() {
+    local info="$1"
+    case $info in
+        *role:master* | *second_repl_offset:[0-9]*) ;;
+        *) return 1 ;; # A replica without a former id has had a full sync.
     esac
     if [ -e "$PINNED/$MANIFEST" ]; then
         case $info in
@@ -293,7 +305,7 @@ keep_replaced_files() {
     if [ -e "$DATA/fenced" ]; then # a restore replaces them on purpose
         return 0
     fi
-    if continues_history "$info" "$history" "$received" "$received_before" || has_only_branched "$info"; then
+    if continues_history "$info" "$history" "$received" "$received_before" || has_only_changed_id "$info"; then
         return 0
     fi
     if [ ! -e "$HISTORIES/$history.reached" ]; then

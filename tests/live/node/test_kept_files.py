@@ -6,6 +6,7 @@ import sys
 import threading
 
 import pytest
+from redis.crc import key_slot
 
 from tests.drills.drilling import journal_of, run_drill
 from tests.live.faults import stop_together
@@ -19,6 +20,7 @@ from topologies.checks.examination import examine_stack
 from topologies.docker.volumes.kept_files import list_kept_files
 from topologies.health.observing.observation import observe_stack
 from topologies.remedies import Remedy
+from topologies.servers.node_connections import Fleet
 
 REDIS, VALKEY = {}, {"name": "valkey", "version": "9.1"}
 AOF, RDB = {"policy": "aof"}, {"policy": "rdb"}
@@ -53,12 +55,21 @@ def settle(outages: Outages) -> None:
     for name in outages.data_nodes:
         outages.await_node(
             name,
-            lambda node: (
-                not node.unpromotable
-                and not node.info.persistence.rewrite_in_progress
-                and node.replication.replication_id in outages.run(node.name, "cat /data/pinned/note || :")
-            ),
+            lambda node: not node.unpromotable and not node.info.persistence.rewrite_in_progress and has_reviewed(outages, node),
         )
+
+
+def has_reviewed(outages: Outages, node) -> bool:
+    return node.replication.replication_id in outages.run(node.name, "cat /data/pinned/note || :")
+
+
+@contextlib.contextmanager
+def stopped_watcher(outages: Outages, name: str):
+    """The node reviews its files only afterwards, as on a busy machine."""
+    watcher = outages.run(name, "cat /tmp/node/watcher")
+    outages.run(name, f"kill -STOP {watcher}")
+    yield
+    outages.run(name, f"kill -CONT {watcher}")
 
 
 def first_primary(outages: Outages) -> str:
@@ -221,13 +232,42 @@ def test_two_promotions_within_a_second_keep_nothing(create, engine, persistence
     assert verdicts(outages) == []
 
 
+def import_slot(outages: Outages, name: str, key: str) -> None:
+    """The server counts the bytes of an atomic migration as those of a replication."""
+    slot = key_slot(key.encode())
+    outages.ask(name, "CLUSTER", "MIGRATION", "IMPORT", slot, slot)
+    outages.await_node(name, lambda node: any(first <= slot <= last for first, last in node.cluster.slots))
+
+
+def test_a_primary_that_changes_its_id_and_imports_a_slot_keeps_nothing(create) -> None:
+    outages = create("cluster", engine={"version": "8.8"}, persistence=AOF, replicas=0)
+    source, restarted, followed = (node.name for node in outages.inventory.data_nodes)
+    keys = ["{b}", "{f}"]
+    for key in keys:
+        outages.ask(source, "SET", key, "x")
+
+    outages.stack.container(restarted).restart()
+    outages.stack.wait_healthy(outages.access, SETTLE_SECONDS)
+    with stopped_watcher(outages, restarted):
+        import_slot(outages, restarted, keys[0])
+        outages.ask(restarted, "BGREWRITEAOF")  # as a large import causes
+
+    with stopped_watcher(outages, followed), Fleet(outages.access) as fleet:
+        before = observe_stack(outages.access).of(followed).replication.replication_id
+        fleet.links[followed].ask("PSYNC", "?", -1)  # the first replica
+        assert observe_stack(outages.access).of(followed).replication.replication_id != before
+        import_slot(outages, followed, keys[1])
+
+    for name in (restarted, followed):
+        outages.await_node(name, lambda node: has_reviewed(outages, node))
+    assert verdicts(outages) == []
+
+
 def test_status_waits_for_the_verdict_of_a_node_that_has_just_copied_its_primary(create) -> None:
     outages = create("replication", persistence=AOF)
     outages.ask("node-2", "REPLICAOF", "NO", "ONE")
     outages.ask("node-2", "SET", "lost", "x")
-    outages.await_node(
-        "node-2", lambda node: node.replication.replication_id in outages.run(node.name, "cat /data/pinned/note || :")
-    )
+    outages.await_node("node-2", lambda node: has_reviewed(outages, node))
     watcher = outages.run("node-2", "cat /tmp/node/watcher")
     outages.run("node-2", f"kill -STOP {watcher}")  # a slow node
     outages.ask("node-2", "REPLICAOF", outages.inventory.node("node-1").address, 6379)

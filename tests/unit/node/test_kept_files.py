@@ -231,6 +231,30 @@ def test_two_promotions_between_reviews_keep_a_log_only_if_a_full_sync_may_repla
     assert (tmp_path / "pinned/note").read_text().startswith("new ")
 
 
+IMPORTED = "total_net_repl_input_bytes:99 role:master master_replid:new"
+NO_FORMER_ID = f"{IMPORTED} second_repl_offset:-1"
+
+
+@pytest.mark.parametrize(
+    ("meanwhile", "info", "expected"),
+    [
+        ("write 1", f"{LOGGING} {NO_FORMER_ID} repl_backlog_active:1", []),
+        ("new_log 2", f"{LOGGING} {NO_FORMER_ID} repl_backlog_active:0", []),
+        ("new_log 2", f"{LOGGING} {NO_FORMER_ID} repl_backlog_active:1", ["unknown"]),
+        (":", f"{LOGGING.replace('progress:0', 'progress:1')} {NO_FORMER_ID} repl_backlog_active:1", ["unknown"]),
+        ("new_log 2", f"{LOGGING} {IMPORTED} second_repl_offset:1 repl_backlog_active:0", ["unknown"]),
+        ("new_log 2; echo old keys replica > $PINNED/note", f"{LOGGING} {NO_FORMER_ID} repl_backlog_active:0", ["unknown"]),
+    ],
+    ids=["its first replica", "no replica", "new log", "rewrite runs", "promoted after a failed sync", "it was a replica"],
+)
+def test_a_primary_that_imports_slots_under_a_new_id_keeps_a_log_only_if_a_full_sync_may_have_run(
+    run, meanwhile, info, expected, tmp_path
+):
+    run(f"new_log 1; write 1; review_pin; {meanwhile}", AOF="yes")
+    run("review_pin", AOF="yes", INFO=info)
+    assert verdicts(tmp_path) == expected
+
+
 @pytest.mark.parametrize(
     ("meanwhile", "load", "expected"),
     [(":", "disabled", []), ("save after", "disabled", ["before"]), (":", "swapdb", ["before"])],
