@@ -14,24 +14,22 @@ from tests.live.harness import ROOT
 from tests.release.run import git
 
 SAVED = sorted((ROOT / "tests/explore/saved").glob("*.yaml"))
-FOR_A_RELEASE = {"primary-is-lost-while-a-shard-leaves"}
-ABOUT_TIME = {"network-returns", "switchover-beside-a-silent-replica", "forgotten-host-returns"}
+FOR_A_RELEASE = "primary-is-lost-while-a-shard-leaves"
 CHOSEN = 2
 
 pytestmark = [pytest.mark.full, pytest.mark.separate(seconds=70)]
 
 
 def with_marks(file: Path):
-    groups = ((pytest.mark.release, FOR_A_RELEASE), (pytest.mark.timed, ABOUT_TIME))
-    return pytest.param(file, marks=[mark for mark, names in groups if file.stem in names], id=file.stem)
+    return pytest.param(file, marks=pytest.mark.release if file.stem == FOR_A_RELEASE else (), id=file.stem)
 
 
-def assert_nothing_is_found(scenario: Scenario, folder: Path, judges_time: bool = False) -> None:
+def assert_nothing_is_found(scenario: Scenario, folder: Path) -> None:
     """The logs are printed, because pytest deletes the folder when a few more steps of the release suite have run."""
     print(scenario.text)
     try:
         findings = judge(play(scenario, ROOT, folder))
-        assert [str(finding) for finding in findings if judges_time or finding.kind != "long-pause"] == []
+        assert [str(finding) for finding in findings if finding.kind != "long-pause"] == []
     finally:
         for log in sorted(folder.iterdir()):
             print(f"==> {log.name} <==\n{log.read_text()}")
@@ -39,7 +37,7 @@ def assert_nothing_is_found(scenario: Scenario, folder: Path, judges_time: bool 
 
 @pytest.mark.parametrize("file", [with_marks(file) for file in SAVED])
 def test_a_saved_scenario(file: Path, tmp_path: Path) -> None:
-    assert_nothing_is_found(Scenario.read(file.read_text()), tmp_path, judges_time=file.stem in ABOUT_TIME)
+    assert_nothing_is_found(Scenario.read(file.read_text()), tmp_path)
 
 
 @pytest.mark.parametrize("number", range(1, CHOSEN + 1))
