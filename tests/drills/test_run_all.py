@@ -21,7 +21,7 @@ from topologies.stack.inventory import Topology
 
 UP_SECONDS = 60
 WITHOUT_FAILOVER = ("slow-link", "lossy-link", "slow-consumer")
-"""They change no role, and run on a standalone and on a cluster."""
+"""They change no role, and run on a standalone."""
 
 Record = Callable[[str, object], None]
 
@@ -82,13 +82,22 @@ class TestSentinel(EveryDrill):
 @pytest.mark.full
 class TestCluster(EveryDrill):
     topology = "cluster"
-    elsewhere = ("rotate-passwords",)  # test_rotation.py
+    elsewhere = (
+        "rotate-passwords",  # test_rotation.py
+        "stop-primary",  # test_controls.py
+        "rolling-restart",  # test_applications.py
+        *("lossy-link", "fill-disk"),  # they change no role, and run on a standalone
+    )
 
 
 @pytest.mark.full
 class TestReplication(EveryDrill):
     topology = "replication"
-    elsewhere = (*WITHOUT_FAILOVER, "rotate-passwords")  # test_catalogue.py, with TLS
+    elsewhere = (
+        *WITHOUT_FAILOVER,
+        "rotate-passwords",  # test_catalogue.py, with TLS
+        *("crash-restart", "restart-all"),  # test_controls.py
+    )
 
 
 @pytest.mark.full

@@ -13,7 +13,6 @@ from tests.live.sandboxes import running_stack
 from topologies import CheckFailed, ExitCode, UsageError, open_stack
 from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.network import remove_rules
-from topologies.drills.faults.table import PUBLIC_FAULTS
 from topologies.drills.report import journal as journals
 from topologies.testing import sandbox
 
@@ -111,9 +110,10 @@ def test_the_last_copy_of_data_in_memory_is_not_crashed(tmp_path):
 
 
 @pytest.mark.parametrize(
-    "fault", [name if name == "crash" else pytest.param(name, marks=pytest.mark.full) for name in PUBLIC_FAULTS]
+    "fault", ["crash", *(pytest.param(name, marks=pytest.mark.full) for name in ("packet-loss", "reshard", "rolling-restart"))]
 )
 def test_a_file_with_one_line_runs(cluster, tmp_path, fault):
+    """A fault of a node, of a link, of the slots and of all nodes. The catalogue's drills have the other faults."""
     cluster.wait_healthy(cluster.access(), HEALTHY_SECONDS)
     file = tmp_path / "mine.yaml"
     file.write_text(f"fault: {{do: {fault}}}\n")

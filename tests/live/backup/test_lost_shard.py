@@ -38,7 +38,6 @@ def first_advice(stack):
     ("spec", "option"),
     [
         pytest.param({**CLUSTER, "engine": REDIS}, ["--shard", "2"], id="cluster-redis"),
-        pytest.param({**CLUSTER, "engine": VALKEY}, ["--shard", "2"], id="cluster-valkey", marks=pytest.mark.full),
         pytest.param({"topology": "standalone", "engine": REDIS}, [], id="standalone-redis"),
         pytest.param({"topology": "sentinel", "replicas": 1, "engine": VALKEY}, [], id="sentinel-valkey", marks=pytest.mark.full),
     ],

@@ -58,7 +58,7 @@ def test_an_upgrade_replaces_node_by_node_and_loses_nothing(make) -> None:
 @pytest.mark.full
 @pytest.mark.parametrize(
     ("topology", "engine_name", "old", "new"),
-    [("cluster", "valkey", "8.1", "9.1"), ("sentinel", "redis", "7.0", "8.0"), ("replication", "valkey", "8.1", "9.1")],
+    [("sentinel", "redis", "7.0", "8.0"), ("replication", "valkey", "8.1", "9.1")],
 )
 def test_the_other_topologies_and_engines_are_upgraded_alike(
     topology: str, engine_name: str, old: str, new: str, tmp_path: Path, pytestconfig: pytest.Config

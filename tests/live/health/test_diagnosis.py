@@ -100,7 +100,8 @@ def test_a_switchover_lets_no_client_wait_for_a_silent_replica(topology, tmp_pat
 
 
 @ENGINES
-@pytest.mark.parametrize("topology", ["replication", pytest.param("cluster", marks=pytest.mark.full)])
+@pytest.mark.parametrize("topology", ["replication", "cluster"])
+@pytest.mark.only_with(lambda engine, topology: (engine == VALKEY) == (topology == "cluster"))
 def test_the_newer_copy_is_advised_although_it_has_fewer_keys(topology, engine, tmp_path, pytestconfig):
     spec = {"topology": topology, "replicas": 2, "engine": engine}
     with deployed_stack("newer", spec, tmp_path, pytestconfig) as stack:

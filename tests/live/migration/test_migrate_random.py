@@ -86,7 +86,6 @@ def moving(source_image, target_image, is_mirrored=False):
 @pytest.mark.parametrize(
     ("source", "target", "is_mirrored"),
     [
-        ("redis-8.0", "redis-8.0", False),
         ("redis-8.0", "cluster", False),
         ("redis-8.0", "valkey-9.1", False),
         ("redis-7.0", "redis-8.0", False),

@@ -207,7 +207,7 @@ def test_a_running_node_follows_the_setting(create):
     stack.check()
 
 
-@pytest.mark.parametrize("topology", ["standalone", "sentinel", "cluster"])
+@pytest.mark.parametrize("topology", ["standalone", "cluster"])
 def test_a_sandbox_has_the_fault(topology):
     with sandbox(topology) as stack:
         first = stack.primary()

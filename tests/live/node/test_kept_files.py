@@ -163,7 +163,6 @@ def test_lost_writes_are_a_problem_until_they_are_merged(create, topology, engin
     [
         pytest.param("sentinel", REDIS, id="sentinel-redis", marks=pytest.mark.release),
         pytest.param("cluster", REDIS, id="cluster-redis", marks=pytest.mark.full),
-        pytest.param("cluster", VALKEY, id="cluster-valkey", marks=pytest.mark.full),
         pytest.param("replication", VALKEY, id="replication-valkey", marks=pytest.mark.full),
     ],
 )

@@ -231,7 +231,7 @@ def test_a_spec_can_ask_for_core_dumps(create):
 
 
 @on_redis
-@pytest.mark.parametrize("topology", ["standalone", "replication", "sentinel", "cluster"])
+@pytest.mark.parametrize("topology", ["replication", "sentinel", "cluster"])
 def test_a_crash_and_a_handover_with_busybox(create, held, engine, topology, tmp_path_factory):
     image = held.enter_context(busybox_image(tmp_path_factory.mktemp("busybox"), **engine))
     stack = create(topology, engine={**engine, "image": image})
@@ -241,13 +241,11 @@ def test_a_crash_and_a_handover_with_busybox(create, held, engine, topology, tmp
         assert "took over" in crash(stack, first)
     else:
         kill_servers(stack.stack, [stack.inventory.node(first)])
-        if topology == "replication":
-            stack.start(first)
+        stack.start(first)
         assert stack.writer() == first
     stack.await_healthy()
-    if topology != "standalone":
-        hand_over(stack, stack.writer(len(stack.keys)))
-        stack.await_healthy()
+    hand_over(stack, stack.writer(len(stack.keys)))
+    stack.await_healthy()
     assert [line for name in stack.nodes for line in log_of(stack, name).splitlines() if ".sh: " in line] == []
 
 

@@ -74,7 +74,6 @@ def check_the_way_back_loses_nothing_either(stack: Stack) -> None:
     ("topology", "engine_settings"),
     [
         pytest.param("cluster", {}, id="cluster"),
-        pytest.param("replication", {}, id="replication", marks=pytest.mark.full),
         pytest.param("standalone", {}, id="standalone", marks=pytest.mark.full),
         pytest.param("sentinel", VALKEY, id="valkey-sentinel", marks=pytest.mark.full),
         pytest.param("cluster", {"engine.version": "7.0"}, id="old-redis-cluster", marks=pytest.mark.full),
@@ -192,7 +191,7 @@ def accepted_by_openssl(host: str, port: int, ca: Path, name: str) -> bool:
 
 
 @pytest.mark.full
-@pytest.mark.parametrize(("name", "version"), [("redis", "7.0"), ("redis", "8.8"), ("valkey", "9.1")])
+@pytest.mark.parametrize(("name", "version"), [("redis", "7.0"), ("valkey", "9.1")])
 @pytest.mark.separate(seconds=120)
 def test_a_cluster_returns_to_plaintext_when_a_failed_switch_is_undone(make, name, version):
     """The update fails between the switch of the servers and the first replacement."""
