@@ -17,6 +17,7 @@ import pytest
 
 from tests import parts
 from tests.advice_reader import PROGRAM, commands_in
+from tests.order import for_two_workers
 from tests.turns import MONITORING, take_monitoring, take_turn
 from topologies.docker.images.image_build import find_micromamba
 from topologies.errors import ToolkitError
@@ -59,6 +60,10 @@ def pytest_configure(config: pytest.Config) -> None:
     signal.signal(signal.SIGINT, signal.default_int_handler)
 
 
+def is_worker(config: pytest.Config) -> bool:
+    return hasattr(config, "workerinput")
+
+
 def is_live(item: pytest.Item) -> bool:
     return any(folder in item.path.parents for folder in LIVE)
 
@@ -85,6 +90,8 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     kept = set(parts.part_of(wanted, config.getoption("--part")))
     config.hook.pytest_deselected(items=[item for item in items if item not in kept])
     items[:] = [item for item in items if item in kept]
+    if is_worker(config):
+        items[:] = for_two_workers(items)
     if config.getoption("--reverse"):
         items.reverse()
 
@@ -161,8 +168,7 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestR
 
 def pytest_sessionfinish(session: pytest.Session) -> None:
     """Remove the stacks of tests that were killed before they could do it themselves."""
-    is_worker = hasattr(session.config, "workerinput")
-    if not is_worker and any((TESTS.parent / ".stacks").glob(STACK_NOTES)):
+    if not is_worker(session.config) and any((TESTS.parent / ".stacks").glob(STACK_NOTES)):
         subprocess.run([sys.executable, "-m", "tests.live.sweep"], cwd=TESTS.parent, check=False, start_new_session=True)
 
 
