@@ -11,6 +11,8 @@ import sys
 import threading
 import time
 from collections.abc import Iterator
+from datetime import datetime
+from itertools import pairwise
 from pathlib import Path
 from typing import ClassVar
 
@@ -25,6 +27,7 @@ from tests.waiting import wait_until
 from topologies.drills.judge.verdict import Verdict
 from topologies.errors import ExitCode
 from topologies.servers.node_connections import node_client
+from topologies.servers.timeouts import DEFAULT_TIMEOUTS
 from topologies.servers.tls_handshake import PEM_END
 from topologies.stack.inventory import Access
 
@@ -67,6 +70,13 @@ class Rotating:
 @pytest.mark.full
 class TestSentinel(Rotating):
     topology = "sentinel"
+
+    def test_a_client_that_has_waited_for_one_sentinel_finds_the_next(self, stack: Stack) -> None:
+        stack.script("rotate", "certificates", seconds=UP_SECONDS).ok()
+        states = [stack.container(node.name).attrs["State"] for node in stack.access().inventory.sentinels]
+        for former, next_one in pairwise(states):
+            both_ran = datetime.fromisoformat(next_one["FinishedAt"]) - datetime.fromisoformat(former["StartedAt"])
+            assert both_ran.total_seconds() >= 2 * DEFAULT_TIMEOUTS.connect_seconds
 
 
 @pytest.mark.full

@@ -5,6 +5,7 @@ each new one is made the new way. Ports that are not declared any more are close
 (`parameters.py`).
 """
 
+import time
 from collections.abc import Callable, Iterable, Mapping
 
 from topologies.docker.containers.node_containers import Containers
@@ -24,6 +25,8 @@ LINK_PARAMETERS = ("tls-replication", "tls-cluster")
 WATCHED = ("port", "tls-port", *LINK_PARAMETERS)
 PROBE_SECONDS = 1.0
 RESTART_SECONDS = 15.0
+BETWEEN_RESTARTS_SECONDS = 2.0
+"""A client asks one sentinel after the other. Without a pause, each could be down just when the one before has timed out."""
 BUSY_SECONDS = 30.0
 """Nodes of a large cluster that have just started are busy with handshakes."""
 
@@ -141,6 +144,8 @@ def _restart_sentinels(inventory: Inventory, report: Report, is_other_trust: boo
     containers = Containers(inventory) if outdated else None
     for node in outdated:
         assert containers is not None  # noqa: S101 - narrows the type
+        if node is not outdated[0]:
+            time.sleep(BETWEEN_RESTARTS_SECONDS)
         report(f"{node.name} restarts to read its ports and certificates")
         containers.restart(node)
         deadline = Deadline(f"{node.name} to answer", RESTART_SECONDS)
