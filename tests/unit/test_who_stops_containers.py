@@ -39,6 +39,7 @@ REMOVES_LEFTOVERS = {
 }
 NEVER_A_SERVING_NODE = {
     "docker/containers/node_containers.py": "the methods that the places above call",
+    "docker/containers/revival.py": "a container that waits for its next start",
     "docker/containers/container.py": "a helper that the same command has created",
     "docker/containers/owned_objects.py": "helpers and throwaway stacks, by the label of their purpose",
     "docker/images/image_build.py": "the container in which an image is built",

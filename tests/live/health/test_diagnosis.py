@@ -146,6 +146,11 @@ def test_a_takeover_works_without_sentinels_when_the_primary_is_lost(engine, tmp
         assert outages.unserved() == set()
 
 
+def pauses_long(container) -> bool:
+    """Docker doubles its pause after each failed start, from 0.1 s."""
+    return container.status == "restarting" and container.attrs["RestartCount"] >= 8
+
+
 @ENGINES
 def test_a_full_disk_is_named_by_status_and_by_up(engine, tmp_path, pytestconfig):
     spec = {"topology": "replication", "replicas": 1, "engine": engine}
@@ -164,6 +169,7 @@ def test_a_full_disk_is_named_by_status_and_by_up(engine, tmp_path, pytestconfig
         outages.kill("node-1")
         advice = status(stack).says("the disk of node-1 is full")
         stack.script("up").failed().says("the disk of node-1 is full", "free space")
+        wait_until("a long pause between two starts", lambda: "" if pauses_long(stack.container("node-1")) else "not yet", 120)
         disks.free(volume)
         follow(Remedy.UP, advice, stack.env).ok()
         if (left := stack.script("status")).code:  # without room, the primary could not record what its files hold

@@ -39,7 +39,7 @@ class Engine:
         self._node = {
             "Id": "node",
             "Name": f"/{name}",
-            "State": {"Running": status != "exited", "Paused": status == "paused"},
+            "State": {"Running": status != "exited", "Paused": status == "paused", "Restarting": status == "restarting"},
             "Config": {"Labels": {OWNER_LABEL: "us"}},
             "NetworkSettings": {"Networks": attached},
         }
@@ -83,6 +83,7 @@ def heal(monkeypatch):
         ({}, []),
         ({"status": "exited"}, ["start node"]),
         ({"status": "paused"}, ["unpause node"]),
+        ({"status": "restarting"}, ["restart node"]),
         ({"endpoint": None}, ["connect node"]),
         ({"name": "old"}, ["rename node"]),
     ],

@@ -29,6 +29,9 @@ def revive(api: Any, container: Mapping[str, Any], attachment: Attachment | None
         if state["Paused"]:
             report(f"unpausing {name}")
             api.unpause(container["Id"])
+        elif state["Restarting"]:  # Docker waits up to a minute after a failed start, whose cause may be gone by now.
+            report(f"starting {name}, whose last start has failed")
+            api.restart(container["Id"])
         elif not state["Running"]:
             report(f"starting {name}, which was stopped")
             api.start(container["Id"])
