@@ -277,9 +277,12 @@ class Stack:
         """Run `scripts/NAME.py --stack …` as its users do, with `text` on its standard input."""
         return run([sys.executable, f"scripts/{name}.py", "--stack", self.name, *arguments], self.env, seconds, text)
 
+    def _state(self) -> bytes:
+        return b"".join(path.read_bytes() for path in (self.folder / "state").glob(f".pulumi/stacks/*/{self.name}.json"))
+
     def outputs(self) -> dict[str, Any]:
         """The stack's outputs; Pulumi is started only when its state has changed."""
-        state = b"".join(path.read_bytes() for path in (self.folder / "state").glob(f".pulumi/stacks/*/{self.name}.json"))
+        state = self._state()
         if not state or state not in self._outputs:
             answer = self.pulumi("stack", "output", "--json", "--show-secrets", "--stack", self.name, "--non-interactive")
             self._outputs = {state: answer.ok().output}
@@ -379,7 +382,22 @@ class Stack:
     # ---- the end --------------------------------------------------------------------------------------------------
 
     def remove(self) -> None:
-        """Remove everything that this stack made, by Pulumi if it can, else by label; never what another owner made."""
+        """Remove everything that this stack made, and never what another owner made. Labels are faster than Pulumi."""
+        self._remove_fault_helpers()
+        if self._reaches_beyond_the_engine():
+            self._destroy_at_once()
+        self._remove_by_label()
+        if self.leftovers():
+            self._destroy_at_once()
+            self._remove_by_label()
+        self.stack_file.unlink(missing_ok=True)
+        self.stack_file.with_suffix(".yaml.bak").unlink(missing_ok=True)
+
+    def _reaches_beyond_the_engine(self) -> bool:
+        """Other hosts and backends need an environment, and the monitoring container is shared."""
+        return bool(self.extra_env) or b":Monitoring" in self._state()
+
+    def _remove_fault_helpers(self) -> None:
         for container in engine().containers.list(
             all=True, filters={"label": f"{owned_objects.STACK}={self.name}"}, ignore_removed=True
         ):
@@ -388,14 +406,19 @@ class Stack:
         for volume in engine().volumes.list(filters={"label": f"{owned_objects.STACK}={self.name}"}):
             with contextlib.suppress(NotFound, APIError):
                 volume.remove(force=True)
-        if self.stack_file.exists():
-            if "PULUMI_BACKEND_URL" in self.extra_env or any((self.folder / "state").glob(".pulumi/locks/**/*.json")):
-                self.pulumi("cancel", "--yes", "--stack", self.name)
-            # Kill the servers, to skip their handovers.
-            for container in self.containers():
-                with contextlib.suppress(APIError):
-                    container.kill()
-            self.destroy()
+
+    def _destroy_at_once(self) -> None:
+        if not self.stack_file.exists():
+            return
+        if "PULUMI_BACKEND_URL" in self.extra_env or any((self.folder / "state").glob(".pulumi/locks/**/*.json")):
+            self.pulumi("cancel", "--yes", "--stack", self.name)
+        # Kill the servers, to skip their handovers.
+        for container in self.containers():
+            with contextlib.suppress(APIError):
+                container.kill()
+        self.destroy()
+
+    def _remove_by_label(self) -> None:
         client = engine()
         for container in self.containers():
             with contextlib.suppress(NotFound):
@@ -410,8 +433,6 @@ class Stack:
         for purpose in ("rehearsal", "elsewhere"):
             with contextlib.suppress(ToolkitError):
                 remove_abandoned(client, purpose, self.name)
-        self.stack_file.unlink(missing_ok=True)
-        self.stack_file.with_suffix(".yaml.bak").unlink(missing_ok=True)
 
 
 def failure_count(config: pytest.Config | None) -> int:
