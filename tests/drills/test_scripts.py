@@ -7,7 +7,7 @@ import sys
 import pytest
 
 from tests.drills.drilling import journal_of, run_drill
-from tests.drills.test_trouble import at_stage, drill_containers
+from tests.live.drills.test_trouble import at_stage, drill_containers
 from tests.live.harness import module_stack
 from tests.live.sandboxes import running_stack
 from topologies import CheckFailed, ExitCode, UsageError, open_stack

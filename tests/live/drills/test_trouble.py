@@ -189,25 +189,6 @@ def _answers(link: Link) -> bool:
         return False
 
 
-# ---- two at once -----------------------------------------------------------------------------------------------------------
-
-
-def test_a_second_drill_is_refused_while_one_runs_also_from_another_machine(stack: Stack, tmp_path: Path) -> None:
-    other = elsewhere(stack, tmp_path / "other-machine")
-    with running(stack, "crash-replica", tmp_path / "first", "evidence") as (first, told), ThreadPoolExecutor() as pool:
-        # At the same time, because the first drill ends soon.
-        second = pool.submit(run_drill, stack, "crash-primary", tmp_path / "second")
-        third = pool.submit(run_drill, other, "crash-primary", tmp_path / "third")
-        second.result().failed(ExitCode.BUSY).says(
-            f"a drill runs on stack {stack.name} already", "crash-replica", f"process {first.pid}", "redis-topologies drill heal"
-        )
-        third.result().failed(ExitCode.BUSY).says("crash-replica")
-        # On a busy machine, the drill cannot tell whether that was fast enough.
-        assert first.wait(DRILL_SECONDS) in (ExitCode.OK, ExitCode.UNKNOWN), told.read_text()
-    for name in ("second", "third"):
-        assert not list((tmp_path / name).glob("**/journal.json"))
-
-
 def elsewhere(stack: Stack, home: Path) -> Stack:
     """The same stack as another machine sees it: own home and temporary folders, a copy of its outputs."""
     shutil.copytree(stack.folder, home / "state-of-the-stack")
@@ -217,25 +198,6 @@ def elsewhere(stack: Stack, home: Path) -> Stack:
 
 
 # ---- ended in the middle ---------------------------------------------------------------------------------------------------
-
-
-def test_what_a_killed_drill_left_is_put_back_by_heal_and_its_history_is_kept(
-    stack: Stack, access: Access, tmp_path: Path
-) -> None:
-    with running(stack, "isolate-primary", tmp_path, "evidence") as (process, _):
-        os.killpg(process.pid, signal.SIGKILL)
-        process.wait(30)
-    assert lock_name(stack.name) in drill_containers(stack)
-    assert cut_off_still(stack), "the fault is gone, so there is nothing to heal"
-    refusal = run_drill(stack, "crash-primary", tmp_path / "next").failed(ExitCode.BUSY).says("if it is dead")
-    follow(Remedy.HEAL_DRILL, refusal, stack.env).ok().says("rules in the network of", "removed", "keys of drills on")
-    stack.wait_healthy(access, HEALTHY_SECONDS)
-    assert drill_containers(stack) == []
-    records = list(read_history(tmp_path / "history.jsonl"))
-    assert isinstance(records[0], Start) and sum(isinstance(record, Operation) for record in records) > 500
-    heal(stack).ok().says("nothing of a drill was left")
-    again = run_drill(stack, "switchover", tmp_path / "again").ok()
-    assert journals.load(tmp_path / "again").result == "met", again.told()
 
 
 def test_heal_starts_a_node_that_docker_was_told_to_stop_before_but_that_ends_only_now(stack: Stack, access: Access) -> None:
@@ -255,25 +217,6 @@ def cut_off_still(stack: Stack) -> list[str]:
     """Helper containers of the dead drill in whose network its rules are in force."""
     found = [engine().containers.get(name) for name in drill_containers(stack) if "-drill-network-" in name]
     return [str(helper.name) for helper in found if helper.exec_run(["sh", "-c", HAS_RULES]).exit_code == 0]
-
-
-@pytest.mark.parametrize(("name", "number"), [("isolate-primary", signal.SIGINT), ("crash-replica", signal.SIGTERM)])
-def test_an_interrupted_drill_heals_before_it_ends(
-    stack: Stack, access: Access, tmp_path: Path, name: str, number: signal.Signals
-) -> None:
-    """Ctrl-C, and what `docker stop` or a CI system sends."""
-    with running(stack, name, tmp_path, "evidence") as (process, told):
-        began = time.monotonic()
-        os.killpg(process.pid, number)
-        code = process.wait(90)
-    text = told.read_text()
-    assert code == ExitCode.INTERRUPTED, text
-    assert "Traceback" not in text
-    assert time.monotonic() - began < 60
-    assert drill_containers(stack) == []
-    assert journals.load(tmp_path).result == "interrupted"
-    stack.wait_healthy(access, HEALTHY_SECONDS)
-    heal(stack).ok().says("nothing of a drill was left")
 
 
 SCRIPT = """
@@ -317,12 +260,6 @@ def test_status_reports_a_fault_that_a_living_script_could_not_heal(stack: Stack
     follow_status_out_of_the_drill(stack)
 
 
-@pytest.mark.parametrize("name", ["lossy-link", "flapping"])
-def test_a_network_fault_is_proven_with_hardly_any_load(stack: Stack, tmp_path: Path, name: str) -> None:
-    result = run_drill(stack, name, tmp_path, "--rate", "2", "--clients", "2")
-    assert journals.load(tmp_path).problems == (), result.told()
-
-
 # ---- nowhere to write --------------------------------------------------------------------------------------------------------
 
 
@@ -352,3 +289,65 @@ def test_a_report_that_cannot_be_written_is_refused_before_anything_is_touched(
     (tmp_path / "file").write_text("not a folder")
     result = run_drill(stack, "crash-replica", tmp_path / "file" / "report").says("cannot hold the report", "--report")
     refused(stack, access, tmp_path / "no-report", result, ExitCode.INVALID, before)
+
+
+@pytest.mark.timed
+class TestInTime:
+    def test_a_second_drill_is_refused_while_one_runs_also_from_another_machine(self, stack: Stack, tmp_path: Path) -> None:
+        other = elsewhere(stack, tmp_path / "other-machine")
+        with running(stack, "crash-replica", tmp_path / "first", "evidence") as (first, told), ThreadPoolExecutor() as pool:
+            # At the same time, because the first drill ends soon.
+            second = pool.submit(run_drill, stack, "crash-primary", tmp_path / "second")
+            third = pool.submit(run_drill, other, "crash-primary", tmp_path / "third")
+            second.result().failed(ExitCode.BUSY).says(
+                f"a drill runs on stack {stack.name} already",
+                "crash-replica",
+                f"process {first.pid}",
+                "redis-topologies drill heal",
+            )
+            third.result().failed(ExitCode.BUSY).says("crash-replica")
+            # On a busy machine, the drill cannot tell whether that was fast enough.
+            assert first.wait(DRILL_SECONDS) in (ExitCode.OK, ExitCode.UNKNOWN), told.read_text()
+        for name in ("second", "third"):
+            assert not list((tmp_path / name).glob("**/journal.json"))
+
+    def test_what_a_killed_drill_left_is_put_back_by_heal_and_its_history_is_kept(
+        self, stack: Stack, access: Access, tmp_path: Path
+    ) -> None:
+        with running(stack, "isolate-primary", tmp_path, "evidence") as (process, _):
+            os.killpg(process.pid, signal.SIGKILL)
+            process.wait(30)
+        assert lock_name(stack.name) in drill_containers(stack)
+        assert cut_off_still(stack), "the fault is gone, so there is nothing to heal"
+        refusal = run_drill(stack, "crash-primary", tmp_path / "next").failed(ExitCode.BUSY).says("if it is dead")
+        follow(Remedy.HEAL_DRILL, refusal, stack.env).ok().says("rules in the network of", "removed", "keys of drills on")
+        stack.wait_healthy(access, HEALTHY_SECONDS)
+        assert drill_containers(stack) == []
+        records = list(read_history(tmp_path / "history.jsonl"))
+        assert isinstance(records[0], Start) and sum(isinstance(record, Operation) for record in records) > 500
+        heal(stack).ok().says("nothing of a drill was left")
+        again = run_drill(stack, "switchover", tmp_path / "again").ok()
+        assert journals.load(tmp_path / "again").result == "met", again.told()
+
+    @pytest.mark.parametrize(("name", "number"), [("isolate-primary", signal.SIGINT), ("crash-replica", signal.SIGTERM)])
+    def test_an_interrupted_drill_heals_before_it_ends(
+        self, stack: Stack, access: Access, tmp_path: Path, name: str, number: signal.Signals
+    ) -> None:
+        """Ctrl-C, and what `docker stop` or a CI system sends."""
+        with running(stack, name, tmp_path, "evidence") as (process, told):
+            began = time.monotonic()
+            os.killpg(process.pid, number)
+            code = process.wait(90)
+        text = told.read_text()
+        assert code == ExitCode.INTERRUPTED, text
+        assert "Traceback" not in text
+        assert time.monotonic() - began < 60
+        assert drill_containers(stack) == []
+        assert journals.load(tmp_path).result == "interrupted"
+        stack.wait_healthy(access, HEALTHY_SECONDS)
+        heal(stack).ok().says("nothing of a drill was left")
+
+    @pytest.mark.parametrize("name", ["lossy-link", "flapping"])
+    def test_a_network_fault_is_proven_with_hardly_any_load(self, stack: Stack, tmp_path: Path, name: str) -> None:
+        result = run_drill(stack, name, tmp_path, "--rate", "2", "--clients", "2")
+        assert journals.load(tmp_path).problems == (), result.told()
