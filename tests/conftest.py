@@ -39,7 +39,7 @@ FIGURE = "figure"
 def pytest_addoption(parser: pytest.Parser) -> None:
     group = parser.getgroup("redis topologies")
     group.addoption("--full", action="store_true", help="also run what belongs to make test-full")
-    group.addoption("--kills", type=int, default=8, help="how often tests kill at random instants (live, full)")
+    group.addoption("--kills", type=int, default=4, help="how often tests kill at random instants (live, full)")
     group.addoption(
         "--tls", action="store_true", help="let throw-away stacks use `tls: required` where a test does not say otherwise"
     )

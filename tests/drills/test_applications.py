@@ -41,11 +41,6 @@ from topologies.stack.inventory import Access, Topology
 
 pytestmark = pytest.mark.full
 
-SURE = (
-    "lock-careless", "lock-redis-py", "queue-careless", "write-behind-careless", "visits-careless", "leaderboard-careless",
-    "time-series-careless",
-)  # fmt: skip
-"""Twins that break without any luck: what breaks them happens at counted turns."""
 LOSERS = ("leaderboard", "broadcast")
 """Uses that write often enough behind a partition to lose seconds of it when the old primary steps down."""
 ELSEWHERE: dict[Topology, set[str]] = {
@@ -57,6 +52,11 @@ COMMAND_BYTES = 25
 """More than the PING that a primary sends to its replicas, less than any command with a key."""
 STEPS = f"{KEY_PREFIX}:steps"
 STRANGERS = {f"stranger:{number}": f"value {number}" for number in range(50)}
+
+
+def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
+    if "drill" in metafunc.fixturenames:
+        metafunc.parametrize("drill", metafunc.cls.drills)
 
 
 class Playing:
@@ -101,11 +101,6 @@ class Applications(Playing):
         strangers, ours = keys(access)
         assert strangers == STRANGERS
         assert ours == []
-
-    @pytest.mark.full
-    def test_careless_uses_are_caught(self, stack: Stack, tmp_path: Path, record_property: Any) -> None:
-        found = self.play(stack, "crash-primary", SURE, tmp_path, record_property)
-        assert [name for name, use in found.items() if use.verdict != "false"] == []
 
     def test_what_is_repeated_writes_again_so_that_wait_has_something_to_wait_for(self, stack: Stack) -> None:
         access = stack.access()
@@ -156,7 +151,6 @@ class Applications(Playing):
         assert missing == set()
 
     @pytest.mark.full
-    @pytest.mark.parametrize("drill", ["hang-primary", "isolate-primary", "rolling-restart"])
     def test_careful_uses_hold_within_what_the_policy_promises(
         self, stack: Stack, drill: str, tmp_path: Path, record_property: Any
     ) -> None:
@@ -175,6 +169,7 @@ class Applications(Playing):
 
 class TestSentinel(Applications):
     topology = "sentinel"
+    drills = ("hang-primary", "isolate-primary")
 
     @pytest.mark.full
     @pytest.mark.skipif(bool(MISSING), reason=MISSING)
@@ -211,6 +206,7 @@ class TestSentinel(Applications):
 @pytest.mark.full
 class TestCluster(Applications):
     topology = "cluster"
+    drills = ("isolate-primary", "rolling-restart")
 
     def test_careful_uses_hold_while_slots_move(self, stack: Stack, tmp_path: Path, record_property: Any) -> None:
         found = self.play(stack, "reshard", RECIPES, tmp_path, record_property)

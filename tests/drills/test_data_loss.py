@@ -69,14 +69,6 @@ class DataLoss:
         assert stages[:2] == ["cut", "inject"]
 
 
-class WithApplications:
-    def test_careful_uses_hold_while_everything_is_lost_and_restored(self, stack: Stack, tmp_path: Path) -> None:
-        result = run_drill(stack, "lose-everything", tmp_path, "--workload", "all", seconds=1200)  # a busy machine: four tries
-        found = {use.name: use for use, _ in worst_workload_results(journal_of(result, tmp_path).repetitions)}
-        assert set(found) == set(RECIPES)
-        assert [f"{use.name}: {use.sentence}" for use in found.values() if use.verdict != "true"] == [], result.told()
-
-
 class TestStandalone(DataLoss):
     topology = "standalone"
     names = ("corrupt-backup",)
@@ -89,15 +81,21 @@ class TestReplication(DataLoss):
 
 
 @pytest.mark.full
-class TestSentinel(DataLoss, WithApplications):
+class TestSentinel(DataLoss):
     topology = "sentinel"
     names = ("point-in-time",)
 
 
 @pytest.mark.full
-class TestCluster(DataLoss, WithApplications):
+class TestCluster(DataLoss):
     topology = "cluster"
     names = ("lose-everything",)
+
+    def test_careful_uses_hold_while_everything_is_lost_and_restored(self, stack: Stack, tmp_path: Path) -> None:
+        result = run_drill(stack, "lose-everything", tmp_path, "--workload", "all", seconds=1200)  # a busy machine: four tries
+        found = {use.name: use for use, _ in worst_workload_results(journal_of(result, tmp_path).repetitions)}
+        assert set(found) == set(RECIPES)
+        assert [f"{use.name}: {use.sentence}" for use in found.values() if use.verdict != "true"] == [], result.told()
 
     def test_slots_that_a_restore_shares_out_anew_are_no_split_brain(self, stack: Stack, tmp_path: Path) -> None:
         stack.script("reshard", "--weights", "1=2").ok()

@@ -37,8 +37,10 @@ def test_every_failover_meets_its_objectives_after_the_others(create, topology, 
 
 
 @pytest.mark.separate(seconds=70)
-@pytest.mark.parametrize("engine", ["redis", pytest.param("valkey", marks=pytest.mark.release)])
+@pytest.mark.release
+@pytest.mark.parametrize("engine", ["valkey"])
 def test_one_sentinel_cannot_depose_the_primary_after_a_failover(create, tmp_path):
+    """Valkey's sentinels remember the votes of their peers after an outage."""
     stack = create("sentinel")
     run_drill(stack, "crash-primary", tmp_path / "lost").ok()
     with Crashes(stack).under_load() as load:

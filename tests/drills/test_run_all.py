@@ -57,7 +57,7 @@ class EveryDrill(DefaultStack):
     elsewhere = ()
 
     def test_it_passes(self, stack: Stack, drill_name: str, tmp_path: Path, record_property: Record) -> None:
-        result = run_drill(stack, drill_name, tmp_path, seconds=SECONDS_PER_DRILL)
+        result = run_drill(stack, drill_name, tmp_path, "--no-up", seconds=SECONDS_PER_DRILL)
         journal = journal_of(result, tmp_path)
         record_property(FIGURE, f"{stack.name}: {drill_name}: {journal.result}; {figures(journal)}")
         result.ok()
@@ -86,7 +86,8 @@ class TestCluster(EveryDrill):
         "rotate-passwords",  # test_rotation.py
         "stop-primary",  # test_controls.py
         "rolling-restart",  # test_applications.py
-        *("lossy-link", "fill-disk"),  # they change no role, and run on a standalone
+        *("lossy-link", "fill-disk", "slow-consumer"),  # they change no role, and run on a standalone
+        "replace-node",  # test_catalogue.py has replace-primary
     )
 
 
@@ -97,6 +98,7 @@ class TestReplication(EveryDrill):
         *WITHOUT_FAILOVER,
         "rotate-passwords",  # test_catalogue.py, with TLS
         *("crash-restart", "restart-all"),  # test_controls.py
+        *("hang-primary", "isolate-primary", "flapping"),  # nobody takes over, as in crash-primary
     )
 
 

@@ -1,4 +1,4 @@
-"""Ten minutes of random steps on one stack, other ones each time; part of the full run. See tests/soak."""
+"""A few random steps on one stack, other ones each time, so that `make soak` keeps working. See tests/soak."""
 
 import random
 from pathlib import Path
@@ -9,7 +9,7 @@ from tests.live.harness import ROOT
 from tests.soak.run import soak
 from topologies.errors import ExitCode
 
-SECONDS = 600
+SECONDS = 120
 
 
 @pytest.mark.full

@@ -282,7 +282,7 @@ def hold_a_slot_open(access: Access) -> int:
 
 
 @pytest.mark.full
-@only_on("standalone", "cluster")
+@only_on("cluster")
 def test_what_is_written_after_a_restore_by_files_comes_back_with_them_and_not_with_what_was_before(stack: Stack) -> None:
     access = stack.access()
     for _ in range(2):

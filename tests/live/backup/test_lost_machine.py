@@ -18,7 +18,6 @@ pytestmark = [pytest.mark.live, pytest.mark.full]
 SMALL: dict[str, Any] = {"memory": {"maxmemory": "64mb"}, "replication": {"backlog": "4mb"}}
 SHAPES = [
     {"topology": "cluster", "shards": 3, "replicas": 0},
-    {"topology": "standalone"},
     {"topology": "sentinel", "replicas": 1},
 ]
 ARCHIVING: dict[str, Any] = {"topology": "cluster", "shards": 3, "replicas": 0, **SMALL}

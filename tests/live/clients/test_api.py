@@ -119,6 +119,7 @@ def test_too_many_logins_are_refused_with_the_time_to_come_back(port: int) -> No
 
 @pytest.mark.full
 @pytest.mark.parametrize("drill", ["switchover", "crash-primary", "hang-primary"])
+@pytest.mark.only_with(lambda stack, drill: (stack == "sentinel") == (drill == "crash-primary"))
 def test_a_drill_is_reported_as_visitors_see_it(stack: Stack, drill: str, tmp_path: Path, record_property: Record) -> None:
     command = [
         sys.executable,

@@ -31,6 +31,7 @@ SPEC = {
     "objectives": {"unavailable": {"crash": "any"}},
 }
 KEYS_PER_TYPE = 20
+ON_DOCKER_28 = release("redis", "8.8")
 
 
 def version_before(server):
@@ -122,7 +123,7 @@ def as_parameter(server):
     return pytest.param(server, id=f"{server.name}-{server.version}", marks=marks)
 
 
-@pytest.mark.parametrize("server", [as_parameter(server) for server in TESTED])
+@pytest.mark.parametrize("server", [as_parameter(server) for server in TESTED if server != ON_DOCKER_28])
 def test_the_whole_life(server, tmp_path, pytestconfig):
     with throw_away_stack("life", {**SPEC, "engine": declared(version_before(server))}, tmp_path, pytestconfig) as stack:
         stack.up().ok()
@@ -147,4 +148,4 @@ def test_the_whole_life_on_docker_28_in_the_official_layout_with_a_module(tmp_pa
         assert stack.access().inventory.engine.modules == (MODULE,)
         write(stack, "first")
         change(stack, **{"engine.image": new})
-        live_on(stack, release("redis", "8.8"), tmp_path)
+        live_on(stack, ON_DOCKER_28, tmp_path)

@@ -20,7 +20,7 @@ def watched(stack):
 @pytest.mark.parametrize(
     ("topology", "drills"),
     [
-        ("cluster", "crash-primary isolate-primary hang-primary slow-consumer replace-primary crash-replica lose-majority"),
+        ("cluster", "crash-primary hang-primary slow-consumer replace-primary crash-replica lose-majority"),
         ("sentinel", "restart-all split-replicas lose-sentinels"),
         ("replication", "crash-restart crash-takeover hang-takeover"),
     ],

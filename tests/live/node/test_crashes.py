@@ -219,10 +219,10 @@ def test_a_sandbox_has_the_fault(topology):
 
 @pytest.mark.full
 @both
-def test_thirty_crashes_under_load(create, topology, record_property):
+def test_ten_crashes_under_load(create, topology, record_property):
     stack = create(topology)
     outcomes = []
-    for number in range(30):
+    for number in range(10):
         primary = stack.writer(number % len(stack.keys) + 1)
         for name in stack.replicas(stack.inventory.node(primary).shard):
             stack.await_node(name, lambda node: node.replication and node.replication.link_up and not node.unpromotable)

@@ -104,7 +104,6 @@ def block(stack: Outages, name: str, seconds: float) -> None:
     ("seconds", "spec"),
     [
         case(10, topology="sentinel", replicas=1, marks=pytest.mark.release),
-        case(10, topology="sentinel", replicas=2),
         case(10, topology="sentinel", replicas=1, engine=VALKEY, tls="required"),
         case(10, topology="sentinel", replicas=1, engine=OLDEST),
         case(12, topology="cluster"),

@@ -153,9 +153,8 @@ def test_repair_promotes_the_replicas_of_two_blank_primaries(create) -> None:
     assert outages.unserved() == set()
 
 
-@pytest.mark.parametrize("engine", ENGINES[:2])
-def test_up_creates_two_lost_primaries_without_emptying_their_replicas(make, engine) -> None:
-    outages = Outages(make({"topology": "cluster", "engine": engine, "persistence": {"policy": "rdb"}}))
+def test_up_creates_two_lost_primaries_without_emptying_their_replicas(make) -> None:
+    outages = Outages(make({"topology": "cluster", "persistence": {"policy": "rdb"}}))
     write(outages)
     for name in outages.primaries()[:2]:
         outages.stack.container(name).remove(force=True)

@@ -79,7 +79,7 @@ def test_keys_of_one_are_unknown_to_the_other_and_survive_its_end(first: Stack, 
     second.up().ok()
 
 
-@pytest.mark.parametrize("topology", ["replication", "sentinel", "cluster"])
+@pytest.mark.parametrize("topology", ["sentinel", "cluster"])
 def test_kept_data_comes_up_elsewhere_when_somebody_has_its_subnet(
     topology: str, tmp_path: Path, pytestconfig: pytest.Config
 ) -> None:

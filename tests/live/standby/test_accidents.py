@@ -56,6 +56,11 @@ def sites(deployed):
     return deployed
 
 
+def only_on(source):
+    """For an accident whose course does not depend on the topology."""
+    return pytest.mark.only_with(lambda deployed: deployed[0] == source)
+
+
 def primary_of(stack):
     return sole_primary(observe_stack(stack.access()))
 
@@ -96,6 +101,7 @@ def test_keys_that_expire_while_the_source_is_stopped_are_no_rollback(sites):
     assert_guide_shows(sites, sites.standby.script("status").ok(), "ok: standby")
 
 
+@only_on("standalone")
 def test_a_server_that_shuts_itself_down_is_no_rollback(sites):
     """Redis 8 replaces its manifest then, and the supervisor has no chance to look at the files first."""
     fill(sites.source.access(), "before-shutdown", 10)
@@ -104,6 +110,7 @@ def test_a_server_that_shuts_itself_down_is_no_rollback(sites):
     assert_follows(sites, "after-shutdown")
 
 
+@only_on("sentinel")
 def test_the_standby_follows_a_restore_and_keeps_its_data_aside(sites):
     access = sites.source.access()
     saved = fill(access, "saved", 100)
@@ -117,6 +124,7 @@ def test_the_standby_follows_a_restore_and_keeps_its_data_aside(sites):
 
 
 @pytest.mark.parametrize("has_other_state", [True, False])
+@pytest.mark.only_with(lambda deployed, has_other_state: has_other_state or deployed[0] == "sentinel")
 def test_a_forced_promotion_is_undone_by_another(sites, has_other_state):
     source, standby = sites.source.access(), sites.standby.access()
     assert_guide_shows(sites, sites.standby.script("promote", "--accept-loss").ok(), "last heard")
@@ -193,6 +201,7 @@ def test_both_sites_name_the_same_way_out_of_two_primaries(sites):
     assert lost(sites.source.access(), ledger) == []
 
 
+@only_on("sentinel")
 def test_a_killed_script_is_started_again(sites):
     sites.docker(sites.standby, "exec", "node-1", "sh", "-c", "read -r pid _ < /tmp/standby-follow.pid && kill -KILL $pid")
     assert ask(sites.standby.access(), "node-1", "CLIENT", "KILL", "TYPE", "master") == 1
