@@ -10,12 +10,16 @@ from topologies.docker.engine.exposure import exposure_warning, forwards_from_ne
 from topologies.docker.engine.kernel_settings import BACKLOG, OVERCOMMIT, READ_KERNEL, kernel_hints, parse_kernel
 from topologies.docker.engine.virtual_machine import is_surely_in_vm
 from topologies.health.diagnosing.diagnosis import diagnose
+from topologies.health.diagnosing.problem_kinds import ProblemKind
 from topologies.health.diagnosing.problem_types import StackState
 from topologies.stack.inventory import Access, Inventory
+from topologies.util.waiting import Deadline
 from topologies.verify.subject import Subject
 from topologies.verify.waiting import wait_until
 
 MARGIN_SECONDS = 15
+ARCHIVE_SECONDS = 30
+"""A backup agent that `up` has just started needs about ten seconds to open its archive, or to catch up."""
 HINT = "hint"
 """Key under which a setting of the machine that could be better is reported; it is not a failure of the stack."""
 
@@ -46,6 +50,9 @@ def test_the_container_runs_and_is_not_being_restarted(node: Subject) -> None:
 
 def test_the_stack_as_a_whole_is_as_declared(access: Access) -> None:
     found = diagnose(examine_stack(access))
+    archive = Deadline("the archive", ARCHIVE_SECONDS if access.inventory.declared.backup.point_in_time else 0, poll_seconds=1)
+    while {problem.kind for problem in found.problems} == {ProblemKind.BACKUP} and archive.pause():
+        found = diagnose(examine_stack(access))
     assert found.state is StackState.OK, f"{found.state}: {'. '.join(cause.message.text for cause in found.causes)}"
 
 

@@ -62,3 +62,8 @@ def test_verify_says_what_it_has_compared(stack):
     stack.script("backup", "verify", "--no-digest").ok().says("only checksums were compared")
     follow(Remedy.VERIFY_BACKUP, stack.script("backup", "show").ok(), stack.env).ok().says("there was none to compare with")
     stack.script("backup", "verify").ok().says("digest compared")
+
+
+def test_a_new_stack_with_an_archive_verifies_at_once(make):
+    """The archive opens some seconds after `up` has ended."""
+    make({"topology": "standalone", "backup": {"point_in_time": True}}).script("verify").ok()
