@@ -15,7 +15,7 @@ from topologies.remedies import Remedy
 from topologies.servers.key_connection import KeyLink
 from topologies.servers.node_connections import Fleet
 from topologies.stack.inventory import Access
-from topologies.tuning.key_load import finish_tracking, start_tracking
+from topologies.tuning.key_load import KeyTracking
 from topologies.tuning.key_sampler import KeySampler
 from topologies.tuning.node_counters import Reading, read, use_between
 from topologies.tuning.samples import NodeUse, ShardKeys, StackSample
@@ -34,12 +34,12 @@ def collect(access: Access, seconds: float) -> StackSample:
         raise Unreachable(f"no node of stack {inventory.stack} answers", Remedy.UP(inventory.stack))
     clustered = answering if inventory.topology == "cluster" else []
     with Fleet(access, answering, user="monitor") as fleet, Fleet(access, clustered) as admins, ExitStack() as links:
-        key_links = (links.enter_context(closing(KeyLink(access, node))) for node in answering)
-        tracking = [link for link in key_links if start_tracking(link, seconds)]
+        every = {node.name: KeyTracking(links.enter_context(closing(KeyLink(access, node))), seconds) for node in answering}
+        tracking = {name: one for name, one in every.items() if one.start()}
         since, before, slots_before = time.time(), fleet.each(read), admins.each(read_slots)
         sampled, asked = _sample_shards(access, observation, shards, seconds)
         after, slots_after = fleet.each(read), admins.each(read_slots)
-        busiest = {link.node.name: finish_tracking(link) for link in tracking}
+        busiest = {name: one.finish() for name, one in tracking.items()}
         hot = {name: hottest(slots_before[name], slots_after[name]) for name in slots_after}
         named = admins.each(lambda link: tuple(replace(one, keys=keys_in(link, one.slot)) for one in hot[link.node.name]))
     uses: list[NodeUse] = []

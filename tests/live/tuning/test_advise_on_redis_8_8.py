@@ -1,7 +1,10 @@
 """A node of Redis 8.8: `advise` uses HOTKEYS and warns of fields that a crash can lose; a clean stop keeps them."""
 
 import json
+import random
 import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -12,6 +15,7 @@ from topologies.servers.application_client import application_client
 pytestmark = pytest.mark.live
 
 SPEC = {"topology": "standalone", "engine": {"version": "8.8"}, "memory": {"maxmemory": "64mb"}}
+SLOW_GET = "for _ = 1, 1e7 do end return redis.call('GET', KEYS[1])"
 
 
 @pytest.fixture
@@ -39,6 +43,23 @@ def test_advise_finds_a_hot_key_without_an_lfu_policy(stack):
         ended.set()
         reader.join()
     assert [each["headline"].split()[0] for each in found["advice"] if each["kind"] == "hot-key"] == ["config:flags"]
+    assert "hot keys" not in [each["what"] for each in found["not_measurable"]]
+
+
+def test_one_slow_access_makes_no_hot_key(stack):
+    """To HOTKEYS, a server that loses its CPU within a GET looks like this script."""
+    client, admin = (application_client(stack.access(), user=user) for user in ("app", "admin"))
+    client.mset({f"user:{number}": 1 for number in range(1000)})
+    with ThreadPoolExecutor(1) as pool:
+        advised = pool.submit(stack.script, "advise", "--json", "--seconds", "5")
+        wait_until("the tracking", lambda: "" if admin.execute_command("HOTKEYS", "GET") else "not yet", 30)
+        time.sleep(1)
+        client.eval(SLOW_GET, 1, "user:7")
+        while not advised.done():
+            client.get(f"user:{random.randrange(1000)}")  # noqa: S311 - no secret
+            time.sleep(0.001)
+    found = json.loads(advised.result().ok().output)
+    assert [each["headline"] for each in found["advice"] if each["kind"] == "hot-key"] == []
     assert "hot keys" not in [each["what"] for each in found["not_measurable"]]
 
 

@@ -9,10 +9,10 @@ import pytest
 from tests.unit.observations import inventory_of
 from topologies.spec.load import parse_spec
 from topologies.tuning.html_report import render
-from topologies.tuning.key_load import busiest_keys
+from topologies.tuning.key_load import busiest_keys, busy_in_both_halves
 from topologies.tuning.load_rules import time_series_faults
 from topologies.tuning.recommendation import NotMeasurable, Recommendation
-from topologies.tuning.samples import CommandUse, Elements, HotSlot, KeySample, NodeUse, ShardKeys, SlowCall, StackSample
+from topologies.tuning.samples import CommandUse, Elements, HotSlot, KeySample, KeyWork, NodeUse, ShardKeys, SlowCall, StackSample
 from topologies.tuning.slot_load import MOST_SLOTS, hottest
 from topologies.tuning.tuning_report import TuningReport, build_report
 from topologies.util.byte_sizes import MIB
@@ -191,6 +191,12 @@ def test_a_server_that_tracks_keys_needs_no_lfu_policy():
     found = judged(shard(*USERS), replace(node(), busiest_keys=tracked))
     assert [each.headline for each in found.recommendations] == ["config:flags is a hot key of node-1"]
     assert not found.not_measurable
+
+
+def test_a_key_that_met_one_stall_of_its_server_is_not_busy():
+    halfway = [KeyWork(b"early", 0.004), KeyWork(b"steady", 0.002)]
+    whole = [KeyWork(b"steady", 0.005), KeyWork(b"early", 0.00401), KeyWork(b"late", 0.004)]
+    assert busy_in_both_halves(halfway, whole) == (KeyWork(b"steady", 0.005),)
 
 
 @pytest.mark.parametrize(
