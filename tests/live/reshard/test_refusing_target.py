@@ -148,6 +148,7 @@ def test_keys_that_a_dying_target_has_not_replicated_reach_its_successor(stack, 
     assert any("they were sent again" in line for line in said), said
     stack.container(target).start()
     resume(access)
+    await_working_nodes(access)  # for a moment after its start, the old target claims its former slots
 
 
 def test_a_switchover_keeps_the_keys_of_slots_that_come_back_after_an_atomic_migration(stack, access, ends, monkeypatch):
