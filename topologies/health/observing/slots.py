@@ -127,24 +127,23 @@ class ClusterSlots:
         return None
 
     def current_primary_for(self, name: str) -> str:
-        """The present primary in the place of a former one: itself, whom it follows now, or who took over from it.
+        """The present primary in the place of a former one: itself, who took over from it, or whom it follows now.
 
-        Raises Unreachable when nobody has (yet).
+        A primary that returns follows whoever takes its last slot, which need not be its successor.
+        Raises Unreachable when nobody has taken over (yet).
         """
         view = self._view(name)
-        if view is not None and view.me.is_primary:
-            return name
+        successors = [primary for primary in self.primaries if self.followed_before.get(primary) == name]
+        if name in self.primaries:
+            return next((primary for primary in (name, *successors) if self.views[primary].slots), name)
+        if len(successors) == 1:
+            return successors[0]
         if view is not None and view.me.primary_id and (primary := self.name_of(view.me.primary_id)):
             followed = self._view(primary)
             if followed is not None and followed.me.is_primary:
                 return primary
-        if view is None:
-            former_replicas = [primary for primary in self.primaries if self.followed_before.get(primary) == name]
-            if len(former_replicas) == 1:
-                return former_replicas[0]
-            primary_now = self.shard_of[name].primary
-            if primary_now in self.primaries:
-                return str(primary_now)
+        if view is None and (primary_now := self.shard_of[name].primary) in self.primaries:
+            return str(primary_now)
         raise Unreachable(f"nobody serves in the place of {name} now")
 
     def replicas_of(self, primary: str) -> tuple[str, ...]:

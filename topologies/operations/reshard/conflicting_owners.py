@@ -1,10 +1,11 @@
 """Who claims which slot while slots move: others who move slots at the same time, and old primaries that come back."""
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 
 from topologies.errors import Unreachable
 from topologies.health.observing.slots import ClusterSlots
 from topologies.operations.reshard.journal import JournalEntry
+from topologies.operations.reshard.slot_plan import Move
 from topologies.servers.node_connections import Fleet
 from topologies.servers.replies import text
 from topologies.util.waiting import Deadline
@@ -46,6 +47,19 @@ def outdated_marks(cluster: ClusterSlots) -> tuple[tuple[str, int], ...]:
         and (owner := cluster.owners.get(mark.slot)) not in (None, name)
         and cluster.node_id(str(owner)) != mark.other
     )
+
+
+def stranded_slots(cluster: ClusterSlots, moves: Iterable[Move]) -> dict[str, list[int]]:
+    """Slots that a target claimed just before it died, by the replica that was elected without having heard of that. Pure.
+
+    Their source has given them up, so nobody serves them. After a move key by key, that replica has their keys.
+    """
+    stranded: dict[str, list[int]] = {}
+    for move in moves:
+        successors = [name for name in cluster.primaries if cluster.followed_before.get(name) == move.target]
+        if move.source in cluster.primaries and move.target not in cluster.views and len(successors) == 1:
+            stranded.setdefault(successors[0], []).extend(slot for slot in move.slots if slot not in cluster.owners)
+    return {name: slots for name, slots in stranded.items() if slots and cluster.views[name].slots}
 
 
 def raise_epoch(fleet: Fleet, successor: str, other: str) -> None:

@@ -14,7 +14,7 @@ import socket
 import threading
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Any
 
@@ -85,6 +85,7 @@ class JournalEntry:
     """The plan of a reshard. `placement` and `origin` map each of its slots to the new and the old primary.
 
     `settings` are parameters that were changed for the time of the move: node, parameter, and the value to restore.
+    `followed` is the primary of each replica when the move began, by which any process finds the successor of a primary.
     """
 
     by: str
@@ -93,6 +94,7 @@ class JournalEntry:
     placement: Mapping[int, str]
     origin: Mapping[int, str]
     settings: tuple[tuple[str, str, str], ...] = ()
+    followed: Mapping[str, str] = field(default_factory=dict)
 
     def dump(self) -> str:
         return json.dumps(
@@ -104,6 +106,7 @@ class JournalEntry:
                 "placement": _ranges_by_primary(self.placement),
                 "origin": _ranges_by_primary(self.origin),
                 "settings": self.settings,
+                "followed": self.followed,
             }
         )
 
@@ -115,7 +118,7 @@ class JournalEntry:
             raise InvalidInput(f"the journal in key {KEY} has version {data.get('version')}, this release reads {VERSION}")
         settings = tuple((node, name, value) for node, name, value in data["settings"])
         placement, origin = _primary_by_slot(data["placement"]), _primary_by_slot(data["origin"])
-        return cls(data["by"], data["since"], data["goal"], placement, origin, settings)
+        return cls(data["by"], data["since"], data["goal"], placement, origin, settings, data.get("followed", {}))
 
 
 def _ranges_by_primary(placement: Mapping[int, str]) -> dict[str, Slots]:

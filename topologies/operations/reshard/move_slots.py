@@ -15,8 +15,8 @@ from topologies.health.observing.observation import observe_fleet
 from topologies.health.observing.parameters import REQUEST_LIMITS
 from topologies.health.observing.slots import ClusterSlots, cluster_slots, require_all_slots
 from topologies.operations.reshard import atomic_migration, large_keys
-from topologies.operations.reshard.arrivals import Arrivals
-from topologies.operations.reshard.conflicting_owners import moved_by_others, outdated_marks, raise_epoch
+from topologies.operations.reshard.arrivals import Arrivals, Count
+from topologies.operations.reshard.conflicting_owners import moved_by_others, outdated_marks, raise_epoch, stranded_slots
 from topologies.operations.reshard.journal import Journal, JournalEntry, timestamp
 from topologies.operations.reshard.key_mover import KeyMover, Progress
 from topologies.operations.reshard.keys_in_flight import InFlight, deliver, describe_missing
@@ -24,6 +24,7 @@ from topologies.operations.reshard.method import Method, choose_method, method_f
 from topologies.operations.reshard.module_state import index_carriers, index_problems, method_beside_indexes
 from topologies.operations.reshard.proposal import Proposal
 from topologies.operations.reshard.readiness import refusing_targets
+from topologies.operations.reshard.replaced_keys import ReplacedKeys
 from topologies.operations.reshard.slot_contents import find_large_keys
 from topologies.operations.reshard.slot_plan import Move, moves_to, total
 from topologies.operations.reshard.snapshots import has_only_snapshots, save_snapshots
@@ -73,7 +74,7 @@ def carry_out(
         other = run.lock(wait=False)
         if other is not None:
             raise CheckFailed(f"another move began in between, by {other.by}")
-        entry = JournalEntry(run.journal.holder, timestamp(), proposal.goal, placement, origin)
+        entry = JournalEntry(run.journal.holder, timestamp(), proposal.goal, placement, origin, followed=dict(run.followed))
         run.journal.write(entry)
         return run.move(entry, placement, proposal)
 
@@ -116,6 +117,7 @@ class _Run:
         self.has_lock = False
         self.is_finished = False
         self.in_flight: list[InFlight] = []
+        self.followed: dict[str, str] = {}
         self._access = access
         self._limits = limits
         self._report = report
@@ -123,9 +125,10 @@ class _Run:
         self._moved_by_others: set[int] = set()
         self._raised_epochs: set[str] = set()
         self._unmarked: dict[int, str] = {}
-        self._followed_before: dict[str, str] = {}
         self._migrating: Sequence[Move] = ()
+        self._moving_by_keys: Sequence[Move] = ()
         self._arrivals = Arrivals(access)
+        self._replaced = ReplacedKeys(access, report)
 
     def observe(self) -> ClusterSlots:
         """The cluster now; remembers whom replicas followed, to find the successor of a primary that dies.
@@ -135,14 +138,16 @@ class _Run:
         inventory = self._access.inventory
         found = cluster_slots(observe_fleet(self.fleet, inventory), inventory)
         found.observation.require_open("moving slots")
-        self._followed_before |= found.followed_now()
-        return replace(found, followed_before=dict(self._followed_before))
+        self.followed |= found.followed_now()
+        return replace(found, followed_before=dict(self.followed))
 
     def lock(self, wait: bool) -> JournalEntry | None:
         """Take the lock; returns the move that is in the journal. With `wait`, wait for a process that may have died."""
         self.journal.start_at(self._settle().observation)
         state = self.journal.wait_for_lock(self._report) if wait else self.journal.lock()
         self.has_lock = True
+        if state.entry:
+            self.followed = {**state.entry.followed, **self.followed}
         return state.entry
 
     def move(self, entry: JournalEntry | None, placement: Mapping[int, str], proposal: Proposal | None = None) -> MoveResult:
@@ -170,6 +175,7 @@ class _Run:
                 if not remaining:
                     count = self._arrivals.count(cluster, sizes)
                     break
+                self._replaced.keep(cluster, half_moved)
                 self._require_writable((*half_moved, *moves))
                 entry = self._keep_emptied_primaries(cluster, entry or self._unplanned(), (*half_moved, *moves))
                 method = method_beside_indexes(self._access, moves, method_for(method, remaining, sizes))
@@ -192,8 +198,7 @@ class _Run:
                     time.sleep(fruitless)
                 self.journal.start_at(cluster.observation)
                 large = None
-        self._finish(cluster, entry)
-        count.require_complete(self._access.inventory.stack)
+        self._finish(cluster, entry, count)
         found, seconds = count.found, time.monotonic() - began
         return MoveResult(progress.slots, found.keys, found.bytes, seconds, progress.longest_stall_seconds, count.keys_before)
 
@@ -235,6 +240,7 @@ class _Run:
         while True:
             found = self.observe()
             self._remove_outdated_marks(found)
+            self._assign_stranded_slots(found)
             try:
                 require_all_slots(found)
                 if waiting := [name for name in found.primaries if not found.views[name].state_ok]:
@@ -258,6 +264,14 @@ class _Run:
             self._unmarked[slot] = name
             self.fleet.links[name].ensure_ours()
             self.fleet.links[name].ask("CLUSTER", "SETSLOT", slot, "STABLE")
+
+    def _assign_stranded_slots(self, cluster: ClusterSlots) -> None:
+        for name, slots in stranded_slots(cluster, self._moving_by_keys).items():
+            link = self.fleet.links[name]
+            link.ensure_ours()
+            link.ask("CLUSTER", "BUMPEPOCH")
+            link.ask_all([("CLUSTER", "SETSLOT", slot, "NODE", cluster.node_id(name)) for slot in slots])
+            self._report(f"{name} takes slots {shorten(slots)}, which its primary claimed before it failed")
 
     def _remaining(self, cluster: ClusterSlots, placement: Mapping[int, str]) -> tuple[tuple[Move, ...], tuple[Move, ...]]:
         """Slots that are half moved, by their marks or by the journal, and slots that are not in their place yet."""
@@ -378,6 +392,7 @@ class _Run:
         if not half_moved and (problems := index_problems(self._access, moves, "keys")):
             raise CheckFailed(problems[0], Remedy.RESUME_RESHARD(cluster.inventory.stack, when="once they are dropped"))
         mover = KeyMover(self._access, cluster, self.journal, progress, self._limits, self._report, node_timeout)
+        self._moving_by_keys = moves
         threads = mover.start(moves, sizes, half_moved)
         try:
             while any(thread.is_alive() for thread in threads):
@@ -428,8 +443,11 @@ class _Run:
                 self.fleet.links[name].ensure_ours()
                 self.fleet.links[name].ask("CLUSTER", "SETSLOT", slot, "STABLE")
 
-    def _finish(self, cluster: ClusterSlots, entry: JournalEntry | None) -> None:
-        """Remove stale marks and restore parameters; raises CheckFailed when somebody else moved slots of the plan."""
+    def _finish(self, cluster: ClusterSlots, entry: JournalEntry | None, count: Count) -> None:
+        """Remove stale marks and restore parameters.
+
+        Raises CheckFailed when somebody else moved slots of the plan, and Undetermined for missing or replaced keys.
+        """
         self._remove_stale_marks(cluster)
         if entry is not None:
             self._restore_settings(entry)
@@ -440,6 +458,8 @@ class _Run:
                 "somebody else at the same time and left as they are; all others are in place. Plan again when nobody else moves "
                 "slots"
             )
+        count.require_complete(self._access.inventory.stack)
+        self._replaced.require_none()
 
 
 def _without(moves: Sequence[Move], slots: Collection[int]) -> tuple[Move, ...]:

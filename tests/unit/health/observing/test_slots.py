@@ -92,6 +92,17 @@ def test_the_successor_may_be_a_node_that_was_made_for_another_shard() -> None:
         replace(seen(cluster), followed_before=before).current_primary_for("node-2-1")
 
 
+@pytest.mark.parametrize("follows", ["node-2-1", None])
+def test_the_successor_stays_when_the_old_primary_returns_to_another_shard_or_to_none(follows):
+    cluster = formed()
+    before = seen(cluster).followed_now()
+    old, new = cluster.members["node-1-1"], cluster.members["node-1-2"]
+    new.slots, new.primary_id = old.slots, None
+    old.slots, old.primary_id = (), follows and cluster.members[follows].node_id
+    refresh(cluster)
+    assert replace(seen(cluster), followed_before=before).current_primary_for("node-1-1") == "node-1-2"
+
+
 def test_a_silent_node_has_no_id() -> None:
     cluster = formed()
     observation = cluster.observe()

@@ -1,8 +1,11 @@
 """Slots that others move, and marks that a failover made wrong."""
 
+from dataclasses import replace
+
 from tests.unit.cluster_views import formed, refresh, seen
-from topologies.operations.reshard.conflicting_owners import moved_by_others, outdated_marks
+from topologies.operations.reshard.conflicting_owners import moved_by_others, outdated_marks, stranded_slots
 from topologies.operations.reshard.journal import JournalEntry
+from topologies.operations.reshard.slot_plan import Move
 from topologies.servers.replies import SLOT_COUNT, OpenSlot
 
 
@@ -32,3 +35,20 @@ def test_slots_that_somebody_else_moves_meanwhile_are_found() -> None:
     marks: dict[str, tuple[OpenSlot, ...]] = {"node-1-1": (OpenSlot(2, "migrating", cluster.members["node-2-1"].node_id),)}
     assert moved_by_others(seen(cluster, marks), entry, (2,)) == {1}, "the mover noted that it opened 2"
     assert moved_by_others(seen(cluster, marks), entry, ()) == {1, 2}
+
+
+def test_slots_are_stranded_only_when_their_source_has_given_them_up_and_their_target_is_replaced():
+    cluster = formed()
+    before = seen(cluster).followed_now()
+    source, target, successor = (cluster.members[name] for name in ("node-1-1", "node-2-1", "node-2-2"))
+
+    def stranded():
+        refresh(cluster)
+        return stranded_slots(replace(seen(cluster), followed_before=before), [Move("node-1-1", "node-2-1", (0, 1, 2))])
+
+    source.slots, target.up = ((2, 5460),), False
+    assert stranded() == {}, "nobody is elected yet"
+    successor.slots, successor.primary_id = target.slots, None
+    assert stranded() == {"node-2-2": [0, 1]}
+    source.up = False
+    assert stranded() == {}, "a silent source may still own them"

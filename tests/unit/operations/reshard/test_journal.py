@@ -21,6 +21,12 @@ from topologies.stack.inventory import NodeEntry
 from topologies.stack.runs import Run, this_run
 
 
+def test_the_journal_of_an_earlier_release_names_no_replicas():
+    entry = JournalEntry("me", "now", "equal shares", {1: "a"}, {1: "b"}, followed={"c": "b"})
+    assert JournalEntry.load(entry.dump()).followed == {"c": "b"}
+    assert JournalEntry.load(entry.dump().replace(', "followed": {"c": "b"}', "")).followed == {}
+
+
 def test_the_journal_gives_back_what_was_written() -> None:
     entry = JournalEntry("me", "now", "equal shares", {1: "a", 2: "a", 9: "b"}, {1: "b", 2: "b", 9: "a"}, (("n", "p", "yes"),))
     assert JournalEntry.load(entry.dump()) == entry
