@@ -11,11 +11,14 @@ from topologies.health.observing.shards import live_shards
 from topologies.remedies import Remedy
 from topologies.servers.node_connections import Fleet, Link
 from topologies.servers.replies import info_fields, text
+from topologies.servers.server_connection import Refused
 from topologies.stack.inventory import Access
 from topologies.util.progress import Report
 from topologies.util.waiting import Deadline
 
 POLL_SECONDS = 0.1
+OTHER_CHILD = ("Background save already in progress", "Another child process is active")
+"""Refusals of BGSAVE that pass. A save point can come after INFO, which also omits the child of Valkey's slot migration."""
 
 
 @dataclass(frozen=True)
@@ -74,9 +77,16 @@ def _await(link: Link, has_ended: Callable[[Files], bool]) -> Files:
 
 def save_snapshot(link: Link) -> bool:
     """Let a server write all its data into a snapshot; returns whether that has worked."""
-    await_idle(link)
-    link.ask("BGSAVE")
-    return await_idle(link).save_ok
+    deadline = Deadline(f"{link.node.name} to begin a snapshot", STALL_SECONDS, POLL_SECONDS)
+    while True:
+        await_idle(link)
+        try:
+            link.ask("BGSAVE")
+        except Refused as refusal:
+            if not str(refusal).startswith(OTHER_CHILD) or not deadline.pause(refusal):
+                raise
+        else:
+            return await_idle(link).save_ok
 
 
 def require_snapshots(fleet: Fleet, names: Collection[str], stack: str, done: str) -> None:
