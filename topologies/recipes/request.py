@@ -76,6 +76,8 @@ def execute(client: Client, key: str, *command: Any, wait: ReplicaWait | None = 
         if isinstance(client, RedisCluster):
             node = client.get_redis_connection(client.get_node_from_key(key))  # type: ignore[no-untyped-call]
     except redis.exceptions.RedisClusterException as error:
+        if isinstance(error, redis.exceptions.SlotNotCoveredError):
+            _refresh_slots(client)
         raise redis.ConnectionError(str(error)) from None
     pipeline = node.pipeline(transaction=False)
     pipeline.execute_command(*command)
@@ -97,7 +99,7 @@ def execute(client: Client, key: str, *command: Any, wait: ReplicaWait | None = 
 
 
 def _refresh_slots(client: Client) -> None:
-    """Asks a cluster again which node serves which slot. redis-py does so by itself for single commands, not for pipelines."""
+    """Asks a cluster again which node serves which slot. redis-py does not do so for pipelines, nor for an unowned slot."""
     if isinstance(client, RedisCluster):
         with contextlib.suppress(redis.exceptions.RedisClusterException):
             client.nodes_manager.initialize()

@@ -1,8 +1,9 @@
-"""The cluster client of redis-py, with two faults corrected: redirections that it cannot follow, and errors of the wrong type.
+"""The cluster client of redis-py, with three faults corrected: in redirections, the types of errors, and gaps in the slot map.
 
 It needs nothing but redis-py, because client containers use it too.
 """
 
+import contextlib
 from typing import Any
 
 import redis
@@ -46,4 +47,7 @@ class MappedCluster(RedisCluster):
         try:
             return super().execute_command(*args, **kwargs)  # type: ignore[no-untyped-call]
         except RedisClusterException as error:
+            if isinstance(error, SlotNotCoveredError):  # redis-py would keep this slot map, also when the slot has an owner again
+                with contextlib.suppress(RedisClusterException):
+                    self.nodes_manager.initialize()
             raise as_connection_error(error) or error from None

@@ -1,6 +1,7 @@
 """A cluster that is gone is a trouble like any other, so that applications go on without it."""
 
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 import redis
@@ -42,7 +43,9 @@ def commanding(error: Exception, monkeypatch: pytest.MonkeyPatch) -> Any:
 
     monkeypatch.setattr(RedisCluster, "execute_command", fail)
     monkeypatch.setattr(RedisCluster, "__del__", lambda _self: None)
-    return MappedCluster.__new__(MappedCluster)
+    client = MappedCluster.__new__(MappedCluster)
+    client.nodes_manager = Mock()
+    return client
 
 
 def test_applications_meet_a_redis_error_also_where_redis_py_raises_none(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -64,3 +67,4 @@ def test_a_confirmed_write_to_a_slot_that_nobody_serves_is_a_trouble_of_the_conn
     client.get_node_from_key = nobody
     with pytest.raises(redis.ConnectionError, match="not covered"):
         run_script(client, Script("return 1"), ["key"], wait=ReplicaWait(1))
+    client.nodes_manager.initialize.assert_called_once()
