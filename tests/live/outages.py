@@ -75,6 +75,16 @@ class Outages:
     def await_node(self, name: str, condition) -> None:
         wait_until(name, lambda: "" if condition(state := observe_stack(self.access).of(name)) else str(state), SETTLE_SECONDS)
 
+    def await_sample(self, name: str) -> None:
+        """Wait until the node has sampled its offset. Until then, a sentinel's message can hide a small loss."""
+        now = observe_stack(self.access).of(name).replication
+
+        def missing() -> str:
+            _bytes, _written, offset, _noise = self.run(name, f"cat /data/histories/{now.replication_id} || echo 0 0 0 0").split()
+            return "" if int(offset) >= now.offset else f"offset {offset} of {now.offset}"
+
+        wait_until(f"a sample of {name}", missing, SETTLE_SECONDS)
+
     def write(self, prefix: str, count: int = 30) -> set[str]:
         """Offer keys to every data node, as clients with any idea of the primary would; returns those that were confirmed."""
 

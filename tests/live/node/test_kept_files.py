@@ -96,6 +96,7 @@ def fail_over_without(outages: Outages, commands: list[tuple]) -> str:
     if observe_stack(outages.access).of(old).info.persistence.aof_enabled:
         logs = "cat /data/appendonlydir/*.incr.aof | tail -c 100"
         wait_until("the log", lambda: "" if commands[-1][1] in outages.run(old, logs) else "not written", SETTLE_SECONDS)
+        outages.await_sample(old)
     else:
         outages.save(old)
         pinned = "[ /data/dump.rdb -ef /data/pinned/dump.rdb ] || echo not yet"
