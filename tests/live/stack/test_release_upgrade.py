@@ -33,6 +33,7 @@ RELEASES = {
     "0.6": "2e9a0205",
     "0.7": "29196000",
     "0.8": "a1bdad98",
+    "0.9": "fa1e350f",
 }
 """`0.5+` is 0.5.0 with the fixes that were published before 0.6.0."""
 ARCHIVED = {"backup": {"point_in_time": True}, "memory": {"maxmemory": "256mb"}}
@@ -89,7 +90,15 @@ def objects(stack: str) -> dict[str, Any]:
 @pytest.mark.parametrize(
     ("version", "topology"),
     cases(
-        in_suite=("0.1-replication", "0.4-sentinel", "0.5+-cluster", "0.6-sentinel", "0.7-standalone", "0.8-cluster"),
+        in_suite=(
+            "0.1-replication",
+            "0.4-sentinel",
+            "0.5+-cluster",
+            "0.6-sentinel",
+            "0.7-standalone",
+            "0.8-cluster",
+            "0.9-sentinel",
+        ),
         others=("0.1-cluster", "0.5-replication", "0.8-sentinel"),
     ),
 )
@@ -223,7 +232,7 @@ def assert_upgrade_keeps_everything(
     assert [len(lost(access, keys)) for keys in (in_backup, in_archive, latest)] == [0, 200, 200]
 
 
-@pytest.mark.parametrize("version", cases(in_suite=["0.3"], others=["0.6", "0.8"]))
+@pytest.mark.parametrize("version", cases(in_suite=["0.3"], others=["0.6", "0.8", "0.9"]))
 def test_a_checkout_s_stack_backup_and_archive(release: Path, tmp_path: Path, pytestconfig: pytest.Config) -> None:
     spec = {"topology": "cluster", "shards": 3, "replicas": 1, **ARCHIVED}
     with throw_away_stack("release-checkout", spec, tmp_path, pytestconfig) as stack:
