@@ -10,7 +10,7 @@ WORST_ROUNDS: Mapping[str, Mapping[float, float]] = {
     "first pulumi up, next to docker run": {1: 1.93},
     "first pulumi up, next to a minimal Pulumi program": {1: 1.04},
     "unchanged make up, next to the unchanged minimal program": {1: 2.71},
-    "reboot: no writes, next to a plain server's loading": {1: 2.21},
+    "reboot: no writes, next to the floor": {1: 1.63},
     "status, next to its floor": {1: 2.21},
     "status, next to redis-cli --cluster check": {1: 10.8},
     "a cluster sandbox is ready, next to docker run and redis-cli": {1: 1.10},
@@ -30,7 +30,6 @@ WORST_ROUNDS: Mapping[str, Mapping[float, float]] = {
     "migrating large values": {1: 1.46, 10: 1.50},
     "migrating mixed values": {1: 2.75, 10: 2.63},
     # Another row of the same work has the record.
-    "reboot: no writes, next to the floor": {},
     **{f"moving slots key by key on {engine}, next to redis-cli": {} for engine in ("redis-8.0", "valkey-8.1")},
     "moving slots key by key on redis-8.0: p99 of clients": {},
     # These miss their target, and no ratio is on record.
