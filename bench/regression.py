@@ -11,6 +11,7 @@ WORST_ROUNDS: Mapping[str, Mapping[float, float]] = {
     "first pulumi up, next to a minimal Pulumi program": {1: 1.04},
     "unchanged make up, next to the unchanged minimal program": {1: 2.71},
     "reboot: no writes, next to the floor": {1: 1.63},
+    "CPU time of an idle cluster node in a minute, next to a plain server": {1: 2.92},
     "status, next to its floor": {1: 2.21},
     "status, next to redis-cli --cluster check": {1: 10.8},
     "a cluster sandbox is ready, next to docker run and redis-cli": {1: 1.10},
