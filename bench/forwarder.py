@@ -1,6 +1,7 @@
 """What the move of a Compose project costs: GETs through its forwarder, next to a plain server and to one bare HAProxy."""
 
 import csv
+import statistics
 from collections.abc import Iterator
 from contextlib import contextmanager
 
@@ -22,6 +23,8 @@ from topologies.throwaway.stack import throwaway_stack
 SPEC = {"topology": "sentinel", "endpoint": {}, "passwordless_login": True}
 REQUESTS = {1: 20_000, 24: 60_000}
 """By the number of clients."""
+TURNS = 5
+"""In one round. The ratio of a single turn varies by more than the tenth that the target allows."""
 
 
 def compare(rounds: int) -> list[Comparison]:
@@ -40,13 +43,18 @@ def compare(rounds: int) -> list[Comparison]:
 
 
 def _compare(clients: int, rounds: int, addresses: tuple[str, str, str]) -> list[Comparison]:
-    measured = [[_gets_per_second(address, clients) for address in addresses] for _ in range(rounds)]
+    measured = [_round(clients, addresses) for _ in range(rounds)]
     ours, plain, bare = zip(*measured, strict=True)
     name = f"forwarder, {clients} {'client' if clients == 1 else 'clients'}"
     return [
         Comparison(f"{name}, next to a plain server", "GET/s", ours, plain, more_is_better=True),
         Comparison(f"{name}, next to a bare HAProxy", "GET/s", ours, bare, target=0.9, more_is_better=True),
     ]
+
+
+def _round(clients: int, addresses: tuple[str, str, str]) -> list[float]:
+    turns = [[_gets_per_second(address, clients) for address in addresses] for _ in range(TURNS)]
+    return [statistics.mean(rates) for rates in zip(*turns, strict=True)]
 
 
 def _forwarder_arguments(inventory: Inventory) -> list[str]:
