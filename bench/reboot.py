@@ -24,7 +24,9 @@ def compare(rounds: int, scale: float) -> list[Comparison]:
     keys = round(GIGABYTES * KEYS * scale)
     with plain_servers(fields) as plain:
         add_small_keys(plain, keys)
+        _restart(plain, "stop")  # not counted: the first restart after filling can take twice as long
         loading, synced = zip(*(_restart(plain, "stop") for _ in range(rounds)), strict=True)
+    floor = (min(synced),) * rounds  # a slow round of the plain servers must not excuse one of ours
     rows = [Comparison("floor: a plain replica is online again", "s", synced, loading)]
     with our_stack(fields) as ours:
         add_small_keys(ours, keys)
@@ -32,7 +34,7 @@ def compare(rounds: int, scale: float) -> list[Comparison]:
             seconds = tuple(_restart(ours, end)[0] for _ in range(rounds))
             target = NEAR_FLOOR if name == "reboot" else None
             rows.append(Comparison(f"{name}: no writes, next to a plain server's loading", "s", seconds, loading))
-            rows.append(Comparison(f"{name}: no writes, next to the floor", "s", seconds, synced, target))
+            rows.append(Comparison(f"{name}: no writes, next to the floor", "s", seconds, floor, target))
     return rows
 
 
