@@ -17,7 +17,7 @@ from topologies.spec.fields.stack import Spec
 from topologies.spec.ports_and_subnets import DATA_PORT, SENTINEL_PORT
 from topologies.stack.inventory import Access
 from topologies.throwaway.stack import throwaway_stack
-from topologies.util.waiting import retry
+from topologies.util.waiting import retry, wait_until
 
 SERVICE = "main"
 TAG = "{06S}"
@@ -80,6 +80,8 @@ def plain_servers(fields: Mapping[str, Any], *, name: str = "bench-plain", addre
         nodes.create_network()
         nodes.start_nodes(["--init", "--restart", "on-failure"], [_server(plan, address, first) for address in containers])
         retry("the servers", lambda: [target.connect(address).ping() for address in containers], START_SECONDS, on=RedisError)
+        if plan.sentinels:
+            _await_connected_replicas(target, first)
         for sentinel in plan.sentinels:
             place = ("--label", nodes.label, "--network", plan.network, "--ip", sentinel.announced_address)
             volume = f"type=volume,src={sentinel.volume},dst={DATA},volume-label={nodes.label}"
@@ -88,6 +90,17 @@ def plain_servers(fields: Mapping[str, Any], *, name: str = "bench-plain", addre
             create = ("--cluster", "create", *nodes.addresses(), "--cluster-replicas", str(spec.replica_count), "--cluster-yes")
             docker("exec", containers[first], f"{spec.engine.name}-cli", *create)
         yield target
+
+
+def _await_connected_replicas(target: Target, primary: str) -> None:
+    """A sentinel looks for replicas at its start, and then every ten seconds. Its failover leaves an unknown one behind."""
+    with target.connect(primary) as client:
+
+        def missing() -> str | None:
+            connected = client.info("replication")["connected_slaves"]
+            return None if connected == target.replicas else f"{connected} of {target.replicas} are connected"
+
+        wait_until("the replicas", missing, START_SECONDS)
 
 
 def _server(plan: Plan, address: str, primary: str) -> list[str]:
