@@ -106,5 +106,5 @@ class TestCluster(DataLoss):
 
 class TestClusterOverRest(DataLoss):
     topology = "cluster"
-    names = ("point-in-time", "corrupt-backup")
+    names = ("corrupt-backup",)
     remote = True

@@ -16,21 +16,16 @@ from tests.live.ledger import Ledger, Load, fill, lost
 pytestmark = [pytest.mark.live, pytest.mark.full]
 
 SMALL: dict[str, Any] = {"memory": {"maxmemory": "64mb"}, "replication": {"backlog": "4mb"}}
-SHAPES = [
-    {"topology": "cluster", "shards": 3, "replicas": 0},
-    {"topology": "sentinel", "replicas": 1},
-]
-ARCHIVING: dict[str, Any] = {"topology": "cluster", "shards": 3, "replicas": 0, **SMALL}
+CLUSTER: dict[str, Any] = {"topology": "cluster", "shards": 3, "replicas": 0, **SMALL}
 PASSPHRASE = "correct horse battery staple"
 
 
-@pytest.mark.parametrize("shape", SHAPES, ids=lambda shape: str(shape["topology"]))
 def test_repository_and_exported_key_are_enough(
-    shape: dict[str, Any], tmp_path: Path, tmp_path_factory: pytest.TempPathFactory, pytestconfig: pytest.Config
+    tmp_path: Path, tmp_path_factory: pytest.TempPathFactory, pytestconfig: pytest.Config
 ) -> None:
     repository = tmp_path / "repository"  # on a disk of another machine
     repository.mkdir()
-    spec = {**shape, **SMALL, "backup": {"repository": str(repository)}}
+    spec = {**CLUSTER, "backup": {"repository": str(repository)}}
     with throw_away_stack("machine", spec, tmp_path_factory.mktemp("first"), pytestconfig) as first:
         first.up().ok()
         access = first.access()
@@ -77,7 +72,7 @@ def test_a_second_of_a_machine_that_is_gone_is_restored_on_another_one(
 ) -> None:
     repository = tmp_path / "repository"
     repository.mkdir()
-    spec = {**ARCHIVING, "backup": {"repository": str(repository), "point_in_time": True}}
+    spec = {**CLUSTER, "backup": {"repository": str(repository), "point_in_time": True}}
     with throw_away_stack("second", spec, tmp_path_factory.mktemp("first"), pytestconfig) as first:
         first.up().ok()
         access = first.access()

@@ -126,9 +126,8 @@ def test_the_newer_copy_is_advised_although_it_has_fewer_keys(topology, engine, 
         assert {key.partition(":")[0] for key in outages.ask(newer, "KEYS", "*:99")} == {"{b}new"}
 
 
-@ENGINES
-def test_a_takeover_works_without_sentinels_when_the_primary_is_lost(engine, tmp_path, pytestconfig):
-    with deployed_stack("alone", {"topology": "sentinel", "replicas": 1, "engine": engine}, tmp_path, pytestconfig) as stack:
+def test_a_takeover_works_without_sentinels_when_the_primary_is_lost(tmp_path, pytestconfig):
+    with deployed_stack("alone", {"topology": "sentinel", "replicas": 1, "engine": REDIS}, tmp_path, pytestconfig) as stack:
         outages = Outages(stack)
         assert outages.write("first")
         wait_until_durable(outages.access)

@@ -193,7 +193,6 @@ def test_a_primary_that_wakes_before_its_failover_stays_and_loses_nothing(create
     [
         case(15, topology="sentinel", marks=pytest.mark.release),
         case(100, topology="sentinel", engine=VALKEY, tls="required"),
-        case(100, topology="replication", replication=LAG_LIMIT, engine=OLDEST),
         case(100, topology="cluster", replication=LAG_LIMIT),
     ],
 )

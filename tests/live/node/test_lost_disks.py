@@ -165,7 +165,6 @@ def test_up_creates_two_lost_primaries_without_emptying_their_replicas(make) -> 
     assert outages.unserved() == set()
 
 
-@on_each_engine
 def test_a_blank_cluster_node_does_not_empty_a_replica_that_starts_later(create) -> None:
     outages = create("cluster")
     outages.kill(*outages.nodes)

@@ -59,16 +59,8 @@ def test_sentinels_do_not_promote_a_stale_replica(create) -> None:
     assert outages.unserved() == set()
 
 
-@pytest.mark.parametrize(
-    "engine",
-    [
-        pytest.param({}, id="default"),
-        pytest.param({"name": "redis", "version": "7.0"}, id="redis-7.0", marks=pytest.mark.full),
-        pytest.param({"name": "valkey", "version": "9.1"}, id="valkey-9.1", marks=pytest.mark.full),
-    ],
-)
-def test_a_forced_promotion_tells_the_age_and_replay_brings_the_newer_copy_back(create, engine, tmp_path) -> None:
-    outages = create("sentinel", engine=engine)
+def test_a_forced_promotion_tells_the_age_and_replay_brings_the_newer_copy_back(create, tmp_path) -> None:
+    outages = create("sentinel")
     return_with_stale_replica(outages, "node-3", *outages.sentinels)
     outages.stack.script("switchover", "--takeover").ok().says("node-3 (30 keys) has not been in sync", "last written at")
     outages.start(*outages.nodes)

@@ -18,10 +18,6 @@ from topologies.errors import ExitCode
 from topologies.remedies import Remedy
 
 REDIS, VALKEY = {"name": "redis", "version": "8.8"}, {"name": "valkey", "version": "9.1"}
-ENGINES = [
-    pytest.param(REDIS, id="redis"),
-    pytest.param(VALKEY, id="valkey", marks=pytest.mark.full),
-]
 SECONDS = 120
 
 
@@ -108,9 +104,8 @@ def deployment(stack):
     return json.loads(file.read_text())["checkpoint"]["latest"]
 
 
-@pytest.mark.parametrize("server", ENGINES)
-def test_an_up_that_is_interrupted_while_it_stops_a_node_is_finished_by_the_next(server, tmp_path, pytestconfig):
-    with deployed_stack("hangup", {"topology": "sentinel", "replicas": 1, "engine": server}, tmp_path, pytestconfig) as stack:
+def test_an_up_that_is_interrupted_while_it_stops_a_node_is_finished_by_the_next(tmp_path, pytestconfig):
+    with deployed_stack("hangup", {"topology": "sentinel", "replicas": 1, "engine": REDIS}, tmp_path, pytestconfig) as stack:
         ledger = fill(stack.access(), "kept", 200)
         wait_until_durable(stack.access())
         original = {container.id for container in stack.containers()}

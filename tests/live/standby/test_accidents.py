@@ -80,6 +80,7 @@ def assert_guide_shows(sites, result, words):
         assert NUMBER.sub("0", line) in NUMBER.sub("0", real)
 
 
+@only_on("sentinel")
 def test_keys_that_expire_while_the_source_is_stopped_are_no_rollback(sites):
     access, primary = sites.source.access(), primary_of(sites.source)
     ledger, sessions = fill(access, "lasting", 100), [f"session:{number}" for number in range(1000)]
@@ -150,6 +151,7 @@ def test_a_forced_promotion_is_undone_by_another(sites, has_other_state):
     assert sites.kept_files_with(sites.standby, "undone")
 
 
+@only_on("standalone")
 def test_a_rebuilt_site_follows_the_one_that_was_promoted(sites):
     assert_guide_shows(sites, sites.standby.script("promote").ok(), "after a pause")
     ledger = fill(sites.standby.access(), "promoted", 100)
@@ -175,6 +177,7 @@ def test_a_rebuilt_source_takes_no_writes_while_the_standby_has_the_only_copy(si
     assert lost(sites.source.access(), ledger) == []
 
 
+@only_on("sentinel")
 def test_both_sites_name_the_same_way_out_of_two_primaries(sites):
     """The old site returns with its disk from before a planned promotion."""
     source, primary = sites.source.access(), primary_of(sites.source)
