@@ -76,7 +76,8 @@ def test_a_stack_stays_on_its_engine_and_is_replaced_only_for_a_real_change(stra
         assert f"is on the Docker engine at {address_of()}" in again.stderr
         assert before and containers() == before
         assert elsewhere.run(COMMAND, "cli", "--stack", spec.stem, "PING") == "PONG\n"
-        assert "ok: node-1 is primary" in elsewhere.run(COMMAND, "ls")
+        verdicts = {row["stack"]: row["verdict"] for row in json.loads(elsewhere.run(COMMAND, "ls", "--json"))}
+        assert verdicts[spec.stem].startswith("ok: node-1 is primary")
 
         stranger.run(COMMAND, "up", spec.name, "--set", "limits.files=15000", "--set", "change.accept_loss=true")
         limits = [container.exec_run(["sh", "-c", "ulimit -n"]).output for container in engine().containers.list()]
