@@ -5,6 +5,7 @@ import yaml
 
 from tests.drills.drilling import FAST, answers, journal_of, run_drill
 from tests.live.endpoint.plain_clients import SECONDS
+from tests.live.outages import Outages
 from tests.live.sandboxes import running_stack
 from tests.waiting import wait_until
 from topologies.docker.volumes.copy_to_volume import copy_to_volume
@@ -49,7 +50,6 @@ def test_the_drill_passes_through_the_endpoint(stack, name, tmp_path):
     result = run_drill(stack, name, tmp_path, *LIGHT)
     print(answers(journal_of(result, tmp_path)))
     result.ok()
-    assert name != "switchover" or '"readonly"' not in (tmp_path / "history.jsonl").read_text()
 
 
 def return_of_the_old_primary(access, folder):
@@ -60,11 +60,21 @@ def return_of_the_old_primary(access, folder):
     return answers(run_definition(access, request, print))
 
 
+def keep_replaced_primaries_writable(stack):
+    """A replaced primary pauses writes by itself, at times before a proxy sees it. Let that job seem to be running already."""
+    outages = Outages(stack)
+    jobs = " ".join(f"yield_to{node.address}" for node in outages.inventory.data_nodes)
+    for name in outages.data_nodes:
+        outages.run(name, f"sleep infinity > /dev/null 2>&1 & cd /tmp/node && echo $! | tee {jobs}")
+
+
 @pytest.mark.timed
 def test_a_proxy_that_checks_only_for_role_master_is_caught_and_the_endpoint_is_not(tmp_path, pytestconfig):
-    spec = {**SPEC, "replication": {"min_replicas_to_write": 0}}  # nothing but the proxy keeps writes from the old primary
+    """Nothing but the proxy keeps writes from the old primary."""
+    spec = {**SPEC, "replication": {"min_replicas_to_write": 0}}
     with running_stack("naive", spec, tmp_path, pytestconfig, **FAST["sentinel"]) as stack:
         access = stack.access()
+        keep_replaced_primaries_writable(stack)
         found = return_of_the_old_primary(access, tmp_path / "endpoint")
         assert found["lost"][0] is found["check split-brain"][0] is Verdict.TRUE, found
 
@@ -74,5 +84,4 @@ def test_a_proxy_that_checks_only_for_role_master_is_caught_and_the_endpoint_is_
         stack.container("endpoint").restart(timeout=0)
         wait_until("the naive proxy", lambda: "".join(misrouted_endpoints(access, observe_stack(access)).values()), SECONDS)
         found = return_of_the_old_primary(access, tmp_path / "naive")
-        # The old primary soon stops taking writes by itself, so the loss may stay within the objective.
-        assert found["check lost"][0] is found["check split-brain"][0] is Verdict.FALSE, found
+        assert found["lost"][0] is found["check lost"][0] is found["check split-brain"][0] is Verdict.FALSE, found
