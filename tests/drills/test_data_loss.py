@@ -36,11 +36,8 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
         metafunc.parametrize("name", [name for name in metafunc.cls.names if metafunc.cls.topology in drills[name].topologies])
 
 
-class DataLoss:
-    """Subclassed for each topology, with a share of the drills. test_catalogue.py runs all of them on a cluster."""
-
+class WithBackups:
     topology: ClassVar[Topology]
-    names: ClassVar[tuple[str, ...]]
     remote: ClassVar[bool] = False
 
     @pytest.fixture(scope="class")
@@ -57,6 +54,12 @@ class DataLoss:
             if server:
                 server.tell(made)
             yield made
+
+
+class DataLoss(WithBackups):
+    """Subclassed for each topology, with a share of the drills. test_catalogue.py runs all of them on a cluster."""
+
+    names: ClassVar[tuple[str, ...]]
 
     def test_what_was_acknowledged_before_the_cut_is_there_again(self, stack: Stack, name: str, tmp_path: Path) -> None:
         result = run_drill(stack, name, tmp_path, seconds=420)
@@ -87,9 +90,8 @@ class TestSentinel(DataLoss):
 
 
 @pytest.mark.full
-class TestCluster(DataLoss):
+class TestCluster(WithBackups):
     topology = "cluster"
-    names = ("lose-everything",)
 
     def test_careful_uses_hold_while_everything_is_lost_and_restored(self, stack: Stack, tmp_path: Path) -> None:
         result = run_drill(stack, "lose-everything", tmp_path, "--workload", "all", seconds=1200)  # a busy machine: four tries

@@ -75,6 +75,7 @@ class TestSentinel(EveryDrill):
         *IN_A_ROW,  # test_one_stack.py
         *WITHOUT_FAILOVER,
         "rotate-passwords",  # test_rotation.py
+        "enable-tls",  # test_tls.py, and the drill runs on a cluster
         *("crash-replica", "fill-disk", "replace-node"),  # they change no role either, and run with plain replication
     )
 
