@@ -21,7 +21,7 @@ from topologies.spec.fields.tls import handshake_seconds
 
 pytestmark = [pytest.mark.full, pytest.mark.timed]
 
-SHARDS = 12
+SHARDS, MOST_SHARDS = 12, 48
 SPEC: dict[str, Any] = {
     "topology": "cluster",
     "shards": SHARDS,
@@ -101,13 +101,13 @@ def test_a_cluster_on_three_hosts_keeps_its_data_through_a_failover_and_fewer_sh
 
 
 class TestLargestWithTls:
-    """96 nodes with TLS on one engine: whenever all start, they open 9,120 encrypted links."""
+    """The most shards, with TLS on one engine. With replicas, a start of all nodes overloads two cores (docs/limits.md)."""
 
     @pytest.fixture(scope="class")
     @staticmethod
     def largest(pytestconfig: pytest.Config, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
-        spec = {**SPEC, "shards": 48, "tls": "required", "backup": {"pause_milliseconds": 5000}}
-        spec["cluster"] = {"node_timeout_seconds": 28}  # as `plan` recommends
+        spec = {**SPEC, "shards": MOST_SHARDS, "replicas": 0, "tls": "required", "backup": {"pause_milliseconds": 5000}}
+        spec["cluster"] = {"node_timeout_seconds": ceil(handshake_seconds(MOST_SHARDS))}  # as `plan` recommends
         with throw_away_stack("largest", spec, tmp_path_factory.mktemp("largest"), pytestconfig) as made:
             made.script("up").ok()
             yield made
