@@ -18,10 +18,11 @@ from tests.live.harness import Result, Stack, throw_away_stack
 from tests.live.ledger import fill, lost
 from tests.live.lifecycle import Record
 from topologies.spec.fields.tls import handshake_seconds
+from topologies.spec.ports_and_subnets import MAX_SHARDS
 
 pytestmark = [pytest.mark.full, pytest.mark.timed]
 
-SHARDS, MOST_SHARDS = 12, 48
+SHARDS = 12
 SPEC: dict[str, Any] = {
     "topology": "cluster",
     "shards": SHARDS,
@@ -106,8 +107,8 @@ class TestLargestWithTls:
     @pytest.fixture(scope="class")
     @staticmethod
     def largest(pytestconfig: pytest.Config, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
-        spec = {**SPEC, "shards": MOST_SHARDS, "replicas": 0, "tls": "required", "backup": {"pause_milliseconds": 5000}}
-        spec["cluster"] = {"node_timeout_seconds": ceil(handshake_seconds(MOST_SHARDS))}  # as `plan` recommends
+        spec = {**SPEC, "shards": MAX_SHARDS, "replicas": 0, "tls": "required", "backup": {"pause_milliseconds": 5000}}
+        spec["cluster"] = {"node_timeout_seconds": ceil(handshake_seconds(MAX_SHARDS))}  # as `plan` recommends
         with throw_away_stack("largest", spec, tmp_path_factory.mktemp("largest"), pytestconfig) as made:
             made.script("up").ok()
             yield made
