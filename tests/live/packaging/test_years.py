@@ -27,6 +27,8 @@ COMMAND = "redis-topologies"
 SMALL = {"topology": "standalone", "tls": "required", "engine": {"version": "8.0"}, "memory": {"maxmemory": "64mb"}}
 STEP_DAYS = 28
 """Less than the 30 days in which a certificate is due."""
+QUIET_YEARS = 8
+"""Each of the authority's first years is like the next one, so they are left out."""
 ALERT_SECONDS = 120
 LIFE_SECONDS = 90
 
@@ -141,17 +143,18 @@ def stack_of_page(user, machines):
 
 @pytest.mark.monitored
 @pytest.mark.full
-@pytest.mark.separate(seconds=1200)
-def test_the_stack_of_the_page_serves_for_eleven_years(stack_of_page, tmp_path):
+@pytest.mark.separate(seconds=450)
+def test_the_stack_of_the_page_outlives_its_authority(stack_of_page, tmp_path):
     operator, stack = stack_of_page
-    first_day = with_startup_code(operator, LATER.format(days=0))
+    age = QUIET_YEARS * 365
+    first_day = with_startup_code(operator, LATER.format(days=0) + ISSUED_EARLIER.format(authority_days=age, node_days=0))
     first_day.run(COMMAND, "up", f"{stack}.yaml")
     for name in ("RESTIC_REST_USERNAME", "RESTIC_REST_PASSWORD"):
         first_day.run("sh", "-c", f"{COMMAND} backup secret {name} --stack {stack} < {name}")
     application = Application.of(first_day, stack, tmp_path / "ca.crt")
     endpoints = [urlsplit(urls["url"]) for urls in application.connection["host"]["endpoints"].values()]
     told, files = None, {}
-    for visits, day in enumerate(range(STEP_DAYS, 11 * 366, STEP_DAYS), start=1):
+    for visits, day in enumerate(range(STEP_DAYS, 3 * 366, STEP_DAYS), start=1):
         today, endpoint = with_startup_code(operator, LATER.format(days=day)), endpoints[visits % len(endpoints)]
         code, mail = run_cron(today, stack)
         assert code == 0, f"on day {day}: {mail}"
@@ -169,8 +172,8 @@ def test_the_stack_of_the_page_serves_for_eleven_years(stack_of_page, tmp_path):
             found = (path for kept in (".local", ".pulumi", ".cache") for path in Path(operator.env["HOME"], kept).rglob("*"))
             files[day] = {path for path in found if path.is_file() and ".log" not in path.name} - {*history_of(operator, stack)}
 
-    assert told is not None and 3650 - told > 6 * 30
-    assert len(files) < 15, "something was renewed more than once a year"
+    assert told is not None and 3650 - age - told > 6 * 30
+    assert len(files) < 7, "something was renewed more than once a year"
     today.run(COMMAND, "backup", "create", "--stack", stack)
     assert json.loads(today.run(COMMAND, "connection", "--stack", stack, "--json"))["ca"].count("BEGIN CERTIFICATE") == 1
     assert files[max(files)] == files[min(files)], "something besides logs and Pulumi's history grows"
