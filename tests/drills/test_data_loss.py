@@ -72,9 +72,10 @@ class DataLoss(WithBackups):
         assert stages[:2] == ["cut", "inject"]
 
 
-class TestStandalone(DataLoss):
+class TestStandaloneOverRest(DataLoss):
     topology = "standalone"
     names = ("corrupt-backup",)
+    remote = True
 
 
 @pytest.mark.full
@@ -104,9 +105,3 @@ class TestCluster(WithBackups):
         result = run_drill(stack, "lose-everything", tmp_path, "--no-up", seconds=420)
         assert answers(journal_of(result, tmp_path))["check split-brain"][0] is Verdict.TRUE
         result.ok()
-
-
-class TestClusterOverRest(DataLoss):
-    topology = "cluster"
-    names = ("corrupt-backup",)
-    remote = True

@@ -1,4 +1,4 @@
-"""The drills that lose data, on three Docker hosts. The release suite runs one more there (places.py)."""
+"""A drill that loses data, on three Docker hosts. The release suite runs one more there (places.py)."""
 
 import pytest
 
@@ -20,10 +20,9 @@ def stack(tmp_path_factory, pytestconfig):
         yield made
 
 
-@pytest.mark.parametrize("name", ["lose-everything", "point-in-time"])
-def test_drill(stack, name, tmp_path, record_property):
-    result = run_drill(stack, name, tmp_path, "--no-up", "--clients", "6", "--rate", "150", seconds=SECONDS_PER_DRILL)
+def test_point_in_time(stack, tmp_path, record_property):
+    result = run_drill(stack, "point-in-time", tmp_path, "--no-up", "--clients", "6", "--rate", "150", seconds=SECONDS_PER_DRILL)
     journal = journal_of(result, tmp_path)
-    record_property(FIGURE, f"{name} on three hosts: {journal.result}; {figures(journal)}")
+    record_property(FIGURE, f"point-in-time on three hosts: {journal.result}; {figures(journal)}")
     assert missing_proof(journal) == [], result.errors
     result.ok()

@@ -84,7 +84,7 @@ class TestSentinel(EveryDrill):
 class TestCluster(EveryDrill):
     topology = "cluster"
     elsewhere = (
-        "rotate-passwords",  # test_rotation.py
+        "rotate-passwords",  # test_catalogue.py: the same steps as with plain replication
         "stop-primary",  # test_controls.py
         "rolling-restart",  # test_applications.py
         *("lossy-link", "fill-disk", "slow-consumer"),  # they change no role, and run on a standalone

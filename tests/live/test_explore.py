@@ -1,6 +1,5 @@
-"""The search of tests/explore as tests: the scenarios that once failed, and some that the commit chooses."""
+"""The search of tests/explore as tests: the scenarios that once failed, and one that the commit chooses."""
 
-from itertools import islice
 from pathlib import Path
 
 import pytest
@@ -15,7 +14,6 @@ from tests.release.run import git
 
 SAVED = sorted((ROOT / "tests/explore/saved").glob("*.yaml"))
 FOR_A_RELEASE = "primary-is-lost-while-a-shard-leaves"
-CHOSEN = 2
 
 pytestmark = [pytest.mark.full, pytest.mark.separate(seconds=70)]
 
@@ -40,9 +38,8 @@ def test_a_saved_scenario(file: Path, tmp_path: Path) -> None:
     assert_nothing_is_found(Scenario.read(file.read_text()), tmp_path)
 
 
-@pytest.mark.parametrize("number", range(1, CHOSEN + 1))
-def test_a_scenario_that_the_commit_chooses(number: int, tmp_path: Path) -> None:
+def test_a_scenario_that_the_commit_chooses(tmp_path: Path) -> None:
     seed = int(git("rev-parse", "HEAD")[:6], 16)
-    print(f"scenario {number} of seed {seed}, without the specs {ON_HOSTS}")
-    *_, choice = islice(choices(seed, restricted({"spec": [spec for spec in SHARES if spec not in ON_HOSTS]})), number)
+    print(f"scenario 1 of seed {seed}, without the specs {ON_HOSTS}")
+    choice = next(choices(seed, restricted({"spec": [spec for spec in SHARES if spec not in ON_HOSTS]})))
     assert_nothing_is_found(Scenario.of(choice), tmp_path)

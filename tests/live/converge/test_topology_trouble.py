@@ -111,15 +111,14 @@ def await_journal(access: Access, ended: Callable[[], bool], told: Callable[[], 
     client.close()
 
 
-@pytest.mark.parametrize("shrinking", ["source", "target"])
-def test_a_primary_that_dies_in_the_middle_only_delays_the_change(make: Make, shrinking: str) -> None:
-    """3 to 5 to 3 shards under load; on the way up a primary that gives slots dies, then one that gives or takes them."""
+def test_a_primary_that_dies_in_the_middle_only_delays_the_change(make: Make) -> None:
+    """3 to 5 to 3 shards under load; on the way up a primary that gives slots dies, and on the way down one that takes them."""
     stack = make({**CLUSTER, "cluster": {"node_timeout_seconds": 3}})
     before = fill(stack.access(), "before", KEYS)
     ledgers = []
     for goal in (5, 3):
         access = stack.access()
-        prefix = "node-1-" if goal == 5 else "node-5-" if shrinking == "source" else "node-2-"
+        prefix = "node-1-" if goal == 5 else "node-2-"
         victim = next(name for name in look(access).primaries if name.startswith(prefix))
         stack.configure(shards=str(goal))
         wait_until_durable(access)

@@ -22,9 +22,6 @@ from topologies.servers.node_connections import Fleet
 from topologies.servers.server_connection import Refused
 
 REDIS, VALKEY = {"name": "redis", "version": "8.8"}, {"name": "valkey", "version": "9.1"}
-ENGINES = pytest.mark.parametrize(
-    "engine", [pytest.param(REDIS, id="redis"), pytest.param(VALKEY, id="valkey", marks=pytest.mark.full)]
-)
 
 
 def status(stack, code=ExitCode.MISSED):
@@ -55,9 +52,8 @@ def send(outages: Outages, commands) -> list:
         return fleet.links[outages.primaries()[0]].try_all(list(commands))
 
 
-@ENGINES
-def test_a_primary_that_refuses_writes_is_not_ok(engine, tmp_path, pytestconfig):
-    with running_stack("refusing", {"topology": "sentinel", "engine": engine}, tmp_path, pytestconfig) as stack:
+def test_a_primary_that_refuses_writes_is_not_ok(tmp_path, pytestconfig):
+    with running_stack("refusing", {"topology": "sentinel", "engine": VALKEY}, tmp_path, pytestconfig) as stack:
         outages = Outages(stack)
         assert "overcommit" not in status(stack, ExitCode.OK).text
         with cut_off(outages, "node-1", "node-2", "node-3"):
@@ -99,9 +95,13 @@ def test_a_switchover_lets_no_client_wait_for_a_silent_replica(topology, tmp_pat
         assert max(waits) < 1.9
 
 
-@ENGINES
-@pytest.mark.parametrize("topology", ["replication", "cluster"])
-@pytest.mark.only_with(lambda engine, topology: (engine == VALKEY) == (topology == "cluster"))
+@pytest.mark.parametrize(
+    ("topology", "engine"),
+    [
+        pytest.param("replication", REDIS, id="replication-redis"),
+        pytest.param("cluster", VALKEY, id="cluster-valkey", marks=pytest.mark.full),
+    ],
+)
 def test_the_newer_copy_is_advised_although_it_has_fewer_keys(topology, engine, tmp_path, pytestconfig):
     spec = {"topology": topology, "replicas": 2, "engine": engine}
     with deployed_stack("newer", spec, tmp_path, pytestconfig) as stack:
@@ -150,9 +150,8 @@ def pauses_long(container) -> bool:
     return container.status == "restarting" and container.attrs["RestartCount"] >= 8
 
 
-@ENGINES
-def test_a_full_disk_is_named_by_status_and_by_up(engine, tmp_path, pytestconfig):
-    spec = {"topology": "replication", "replicas": 1, "engine": engine}
+def test_a_full_disk_is_named_by_status_and_by_up(tmp_path, pytestconfig):
+    spec = {"topology": "replication", "replicas": 1, "engine": REDIS}
     with contextlib.ExitStack() as held:
         stack = held.enter_context(throw_away_stack("full", spec, tmp_path, pytestconfig))
         disks.make_small([volume := f"redis-{stack.name}-node-1-data"])

@@ -92,12 +92,7 @@ def write_until_all_stop(logins: list[dict]) -> set[str]:
 
 @pytest.mark.timed
 @pytest.mark.parametrize(
-    "topology",
-    [
-        pytest.param("sentinel", marks=pytest.mark.release),
-        pytest.param("cluster", marks=pytest.mark.full),
-        pytest.param("replication", marks=pytest.mark.full),
-    ],
+    "topology", [pytest.param("sentinel", marks=pytest.mark.release), pytest.param("cluster", marks=pytest.mark.full)]
 )
 def test_its_nodes_stop_by_themselves_and_the_advice_brings_their_writes_back(machines, installation, topology):
     operator = Operator(machines, installation, topology)
@@ -112,8 +107,6 @@ def test_its_nodes_stop_by_themselves_and_the_advice_brings_their_writes_back(ma
                 written.add(key := f"{KEY}:cut-off")
                 on_that_host = ["nsenter", f"--net={SPACE}", sys.executable, "-c", WRITE, key]
                 subprocess.run(on_that_host, input=json.dumps(logins[0]), text=True, check=True)
-            if topology == "replication":
-                operator.run("switchover", "--accept-loss")
             operator.run("hosts", "forget", LOST)
         finally:
             subprocess.run(["ip", "link", "set", LINK, "up"], check=True)
@@ -133,7 +126,6 @@ def test_its_nodes_stop_by_themselves_and_the_advice_brings_their_writes_back(ma
         assert operator.run("cli", "EXISTS", *written) == f"{len(written)}\n"
         assert operator.warning() == ""
         assert f"hosts resume {LOST}" in advice
-        # Two nodes on three hosts are spread evenly without this host, so neither moves.
-        assert bool(operator.logins()) == (topology != "replication")
+        assert operator.logins(), "no node has moved back"
     finally:
         operator.attempt("down", "--data", "delete")

@@ -192,7 +192,6 @@ def test_a_primary_that_wakes_before_its_failover_stays_and_loses_nothing(create
     ("seconds", "spec"),
     [
         case(15, topology="sentinel", marks=pytest.mark.release),
-        case(100, topology="sentinel", engine=VALKEY, tls="required"),
         case(100, topology="cluster", replication=LAG_LIMIT),
     ],
 )

@@ -45,9 +45,10 @@ SHARED_FOLDERS = ("/tmp", "/var/tmp", "/dev/shm", "/var/log", str(Path.home()), 
 
 
 class Rotating:
-    """Subclassed by each topology with failover. The release suite runs these drills on plain replication."""
+    """Subclassed by each topology with failover. The release suite runs all drills of rotation on plain replication."""
 
     topology: ClassVar[str]
+    drill: ClassVar[str]
 
     @pytest.fixture(scope="class")
     @classmethod
@@ -57,19 +58,20 @@ class Rotating:
             made.up().ok()
             yield made
 
-    @pytest.mark.parametrize("drill", ["rotate-passwords", "rotate-ca"])
     @pytest.mark.timed
-    def test_no_request_fails(self, stack: Stack, drill: str, tmp_path: Path, record_property: Record) -> None:
-        journal = journal_of(run_drill(stack, drill, tmp_path, "--workload", "session", seconds=DRILL_SECONDS).ok(), tmp_path)
+    def test_no_request_fails(self, stack: Stack, tmp_path: Path, record_property: Record) -> None:
+        result = run_drill(stack, self.drill, tmp_path, "--workload", "session", seconds=DRILL_SECONDS).ok()
+        journal = journal_of(result, tmp_path)
         (unnoticed,) = [one for repetition in journal.repetitions if (one := repetition.check("unnoticed"))]
         requests = int(unnoticed.figures["requests"] or 0)
-        record_property(FIGURE, f"{stack.name}: {drill}: none of {requests:,} requests failed")
+        record_property(FIGURE, f"{stack.name}: {self.drill}: none of {requests:,} requests failed")
         assert requests >= REQUESTS, journal.notes
 
 
 @pytest.mark.full
 class TestSentinel(Rotating):
     topology = "sentinel"
+    drill = "rotate-passwords"  # sentinels keep the nodes' passwords
 
     def test_a_client_that_has_waited_for_one_sentinel_finds_the_next(self, stack: Stack) -> None:
         stack.script("rotate", "certificates", seconds=UP_SECONDS).ok()
@@ -82,6 +84,7 @@ class TestSentinel(Rotating):
 @pytest.mark.full
 class TestCluster(Rotating):
     topology = "cluster"
+    drill = "rotate-ca"  # the bus uses certificates, and no password
 
 
 @pytest.fixture(scope="module", params=[SPEC], ids=["replication"])

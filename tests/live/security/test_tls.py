@@ -73,8 +73,7 @@ def check_the_way_back_loses_nothing_either(stack: Stack) -> None:
 @pytest.mark.parametrize(
     ("topology", "engine_settings"),
     [
-        pytest.param("cluster", {}, id="cluster"),
-        pytest.param("standalone", {}, id="standalone", marks=pytest.mark.full),
+        pytest.param("standalone", {}, id="standalone"),
         pytest.param("sentinel", VALKEY, id="valkey-sentinel", marks=pytest.mark.full),
         pytest.param("cluster", {"engine.version": "7.0"}, id="old-redis-cluster", marks=pytest.mark.full),
     ],
