@@ -4,6 +4,7 @@ import dataclasses
 import json
 import re
 import subprocess
+import tempfile
 import time
 from pathlib import Path
 from subprocess import PIPE
@@ -42,12 +43,11 @@ time_machine.escape_hatch = None  # or topologies.util.real_time would use it
 
 
 def with_startup_code(user, code):
-    """The same user, whose Python runs `code` first."""
-    folder = Path(user.env["HOME"], "startup")
-    folder.mkdir(exist_ok=True)
+    """The same user, whose Python runs `code` first. It gets a new folder, where no bytecode of earlier code is cached."""
+    folder = Path(tempfile.mkdtemp(prefix="startup-", dir=user.env["HOME"]))
     (folder / "sitecustomize.py").write_text(code)
     give_to_user(folder)
-    return dataclasses.replace(user, env={**user.env, "PYTHONPATH": str(folder), "PYTHONDONTWRITEBYTECODE": "1"})
+    return dataclasses.replace(user, env={**user.env, "PYTHONPATH": str(folder)})
 
 
 def run_cron(user, stack):
