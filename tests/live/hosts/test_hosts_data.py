@@ -42,6 +42,7 @@ def stack(machines: Machines, request: pytest.FixtureRequest, tmp_path_factory: 
         made.write_spec(WATCHED)
         made.script("hosts", "join").ok()
         made.script("up").ok()
+        wait_until("the repository", lambda: "none" if made.script("backup", "list").code else "", BACKUP_SECONDS, 2)
         yield made
 
 
