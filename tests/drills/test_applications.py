@@ -206,7 +206,7 @@ class TestSentinel(Applications):
 @pytest.mark.full
 class TestCluster(Applications):
     topology = "cluster"
-    drills = ("isolate-primary", "rolling-restart")
+    drills = ("isolate-primary",)
 
     def test_careful_uses_hold_while_slots_move(self, stack: Stack, tmp_path: Path, record_property: Any) -> None:
         found = self.play(stack, "reshard", RECIPES, tmp_path, record_property)

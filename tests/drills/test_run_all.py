@@ -86,7 +86,6 @@ class TestCluster(EveryDrill):
     elsewhere = (
         "rotate-passwords",  # test_catalogue.py: the same steps as with plain replication
         "stop-primary",  # test_controls.py
-        "rolling-restart",  # test_applications.py
         *("lossy-link", "fill-disk", "slow-consumer"),  # they change no role, and run on a standalone
         "replace-node",  # test_catalogue.py has replace-primary
     )

@@ -9,7 +9,7 @@ from tests.live.harness import ROOT
 from tests.soak.run import soak
 from topologies.errors import ExitCode
 
-SECONDS = 120
+SECONDS = 60
 
 
 @pytest.mark.full

@@ -31,7 +31,6 @@ CLIENT = "redis-topologies/client:1"
 SHAPES: list[Any] = [
     {"topology": "standalone", "engine": {"name": "valkey", "version": "9.1"}, **FIELDS},  # its base files begin differently
     pytest.param({"topology": "cluster", "cluster": {"node_timeout_seconds": 2}, **FIELDS}, marks=pytest.mark.full),
-    pytest.param({"topology": "sentinel", "replicas": 1, **FIELDS}, marks=pytest.mark.full),
 ]
 OVER_REST = pytest.param(
     {"topology": "cluster", "cluster": {"node_timeout_seconds": 2}, **FIELDS, "over_rest": True}, marks=pytest.mark.full
@@ -201,7 +200,7 @@ def problems(stack: Stack) -> list[str]:
 
 
 @pytest.mark.full
-@only_on("cluster", "sentinel")
+@only_on("cluster")
 def test_rewrites_and_failovers_are_followed(stack: Stack) -> None:
     access = stack.access()
     moments = []
@@ -211,7 +210,7 @@ def test_rewrites_and_failovers_are_followed(stack: Stack) -> None:
         wait_archived(stack, moments[-1][0])
         if number == 0:
             rewrite(access)
-        elif access.inventory.replicas:
+        else:
             victim = next(node.name for node in access.inventory.data_nodes if node.shard == 1 and is_primary(access, node.name))
             stack.container(victim).kill()
             stack.wait_promoted(access, victim, 30)

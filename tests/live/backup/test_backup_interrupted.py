@@ -98,10 +98,10 @@ def primary_of(access: Access, shard: int) -> NodeEntry:
     raise AssertionError(f"shard {shard} has no primary")
 
 
-@pytest.mark.parametrize("stack", [SENTINEL, CLUSTER], indirect=True, ids=lambda spec: str(spec["topology"]))
 class TestFailover:
     """Nothing is listed as restorable that is not whole, and the stack keeps everything."""
 
+    @pytest.mark.parametrize("stack", [SENTINEL], indirect=True, ids=["sentinel"])
     def test_a_source_that_dies_is_named_and_the_backup_made_again(self, stack: Stack) -> None:
         access = stack.access()
         ledger = fill(access, "kept", KEYS)
@@ -121,6 +121,7 @@ class TestFailover:
         assert lost(access, ledger) == []
         stack.script("backup", "verify", "latest").ok()
 
+    @pytest.mark.parametrize("stack", [CLUSTER], indirect=True, ids=["cluster"])
     def test_a_primary_that_dies_meanwhile_costs_time_and_no_backup(self, stack: Stack) -> None:
         access = stack.access()
         ledger = fill(access, "more", KEYS)

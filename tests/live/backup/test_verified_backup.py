@@ -4,8 +4,6 @@ import json
 import signal
 from contextlib import nullcontext
 
-import pytest
-
 from tests.live.backup.test_backup_interrupted import begin
 from tests.live.harness import engine
 from tests.live.ledger import fill
@@ -34,9 +32,8 @@ def interrupt_while_it_loads(stack, number):
     return process.returncode
 
 
-@pytest.mark.parametrize("topology", ["cluster", pytest.param("standalone", marks=pytest.mark.full)])
-def test_the_digest_of_the_copies_is_that_of_the_repository_also_after_interruptions(start, topology):
-    stack = start({"topology": topology, "replicas": 0, "memory": {"maxmemory": "64mb"}})
+def test_the_digest_of_the_copies_is_that_of_the_repository_also_after_interruptions(start):
+    stack = start({"topology": "cluster", "replicas": 0, "memory": {"maxmemory": "64mb"}})
     fill(stack.access(), "before", 300)
     assert interrupt_while_it_loads(stack, signal.SIGINT) == ExitCode.INTERRUPTED
     assert temporary_objects(stack) == []

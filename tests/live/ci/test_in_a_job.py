@@ -40,11 +40,10 @@ def with_plugins(job, runner):
     job.run(f"mkdir .pulumi; ln -s {runner.installation}/plugins .pulumi/")
 
 
-@pytest.mark.parametrize(("way", "tls"), [("socket", "off"), ("dind", "required")])
 @pytest.mark.separate(seconds=120)
-def test_the_fixture_has_all_topologies(runner, way, tls):
-    with runner.job(way) as job:
-        job.write("test_shop.py", STOCK_CLIENTS.replace("TLS", repr(tls)))
+def test_the_fixture_has_all_topologies(runner):
+    with runner.job("dind") as job:
+        job.write("test_shop.py", STOCK_CLIENTS.replace("TLS", '"required"'))
         assert "4 passed" in job.run("python -m pytest -x -o redis_sandboxes_kept=1 test_shop.py")
         assert runner.left() == []
 

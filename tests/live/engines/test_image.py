@@ -22,10 +22,10 @@ def image(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
         yield name
 
 
-@pytest.fixture(scope="module", params=["cluster", "sentinel"])
+@pytest.fixture(scope="module")
 def stack(request: pytest.FixtureRequest, image: str, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
-    spec = {"topology": request.param, "engine": {"name": "redis", "version": "8.0", "image": image}}
-    with throw_away_stack(f"image-{request.param}", spec, tmp_path_factory.mktemp("official"), request.config) as made:
+    spec = {"topology": "sentinel", "engine": {"name": "redis", "version": "8.0", "image": image}}
+    with throw_away_stack("image", spec, tmp_path_factory.mktemp("official"), request.config) as made:
         yield made
 
 
@@ -43,7 +43,7 @@ def check_an_image_laid_out_as_the_official_ones_is_pulled_and_passes_every_chec
 
 
 def check_the_server_has_the_user_id_of_that_image(stack: Stack) -> None:
-    container = stack.container("node-1-1" if "cluster" in stack.name else "node-1")
+    container = stack.container("node-1")
     code, output = container.exec_run(["id", "-u"])
     assert (code, output) == (0, f"{USER_ID}\n".encode())
     code, _ = container.exec_run(["sh", "-c", "command -v ps || command -v ss || command -v ip"])

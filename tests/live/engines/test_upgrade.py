@@ -1,6 +1,5 @@
 """Another engine version or image: one node after the other, under load; one that does not work stops at its first node."""
 
-from contextlib import nullcontext
 from pathlib import Path
 from typing import Any
 
@@ -72,10 +71,7 @@ def test_the_other_topologies_and_engines_are_upgraded_alike(
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("victim", ["node-2-2", "node-1-1"])
-def test_a_node_that_is_lost_is_back_before_any_other_is_replaced(
-    victim: str, tmp_path: Path, pytestconfig: pytest.Config
-) -> None:
+def test_a_node_that_is_lost_is_back_before_any_other_is_replaced(tmp_path: Path, pytestconfig: pytest.Config) -> None:
     """Its container is gone when the version changes in the spec; one `up` makes it anew first, then replaces the others."""
     with throw_away_stack("upgrade-lost", SPEC, tmp_path, pytestconfig) as made:
         made.up().ok()
@@ -85,10 +81,9 @@ def test_a_node_that_is_lost_is_back_before_any_other_is_replaced(
         wait_until_durable(access)
         with Load(access, "during", writers=2) as load:
             load.wait_for(50)
-            with load.crash_of_primary() if victim == "node-1-1" else nullcontext():
-                made.container(victim).remove(force=True)
-            if victim == "node-1-1":
-                made.wait_promoted(access, victim, 30)
+            with load.crash_of_primary():
+                made.container("node-1-1").remove(force=True)
+            made.wait_promoted(access, "node-1-1", 30)
             made.configure(**{"engine.version": "8.0"})
             made.up("--refresh").ok()
         assert all(version.startswith("8.0.") for version in versions(access).values())

@@ -32,6 +32,8 @@ SPEC = {
 }
 KEYS_PER_TYPE = 20
 ON_DOCKER_28 = release("redis", "8.8")
+ELSEWHERE = (ON_DOCKER_28, release("redis", "8.0"))
+"""The life on Docker 28 begins with Redis 8.0, and many other tests run on it."""
 
 
 def version_before(server):
@@ -123,7 +125,7 @@ def as_parameter(server):
     return pytest.param(server, id=f"{server.name}-{server.version}", marks=marks)
 
 
-@pytest.mark.parametrize("server", [as_parameter(server) for server in TESTED if server != ON_DOCKER_28])
+@pytest.mark.parametrize("server", [as_parameter(server) for server in TESTED if server not in ELSEWHERE])
 def test_the_whole_life(server, tmp_path, pytestconfig):
     with throw_away_stack("life", {**SPEC, "engine": declared(version_before(server))}, tmp_path, pytestconfig) as stack:
         stack.up().ok()

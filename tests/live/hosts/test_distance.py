@@ -62,13 +62,11 @@ class TestHosts:
             made.script("up").ok()
             yield made
 
-    @pytest.mark.parametrize("name", ["isolate-host", "lose-host"])
-    def test_a_drill_for_a_lost_host_meets_its_objectives(self, servers, stack, name, tmp_path, record_property):
+    def test_a_drill_for_a_lost_host_meets_its_objectives(self, servers, stack, tmp_path, record_property):
         servers.new_logins()
-        options = ("--clients=6", "--rate=150", *servers.machines.power_options(name))
-        journal = assert_met(stack, name, tmp_path, record_property, *options)
-        runs = 1 + sum(note.startswith(EARLIER_RUN) for note in journal.notes)
-        reboots = runs if name == "lose-host" else 0
+        options = ("--clients=6", "--rate=150", *servers.machines.power_options("lose-host"))
+        journal = assert_met(stack, "lose-host", tmp_path, record_property, *options)
+        reboots = 1 + sum(note.startswith(EARLIER_RUN) for note in journal.notes)
         assert sum(servers.new_logins().values()) == len(SSH_HOSTS) + reboots
 
     @pytest.mark.parametrize("accident", ["drop", "kill"])

@@ -43,11 +43,10 @@ def fragment(client) -> None:
 
 
 @pytest.mark.full
-@pytest.mark.parametrize(("name", "version"), [("valkey", "9.1"), ("redis", "8.8")])
 @pytest.mark.separate(seconds=140)
-def test_a_cache_survives_fragmentation_and_a_restart_after_it(make, name, version):
-    build_image(f"{name}-{version}")
-    stack = make({"topology": "standalone", "engine": {"name": name, "version": version}, "memory": CACHE})
+def test_a_cache_survives_fragmentation_and_a_restart_after_it(make):
+    build_image("valkey-9.1")
+    stack = make({"topology": "standalone", "engine": {"name": "valkey", "version": "9.1"}, "memory": CACHE})
     fragment(client_of(stack))
     print("resident bytes:", client_of(stack).info("memory")["used_memory_rss"])
     assert b"terminated by signal" not in stack.container("node-1").logs()

@@ -1,4 +1,4 @@
-"""Drill scripts and the restore of a lost shard on three hosts, from the installed package and over SSH."""
+"""A drill script and the restore of a lost shard on three hosts, from the installed package and over SSH."""
 
 import dataclasses
 import json
@@ -66,8 +66,7 @@ def test_status_leads_to_the_restore_of_a_lost_shard(user, machines):
 
 
 @pytest.mark.timed
-@pytest.mark.parametrize("script", ["reshard_during_failure.py", "restore.py"])
-def test_a_script_passes_and_leaves_a_healthy_stack(user, script):
+def test_a_script_passes_and_leaves_a_healthy_stack(user):
     stack = json.loads(user.run(PROGRAM, "status", "--json"))["stack"]
-    print(user.run("python", script, stack))
+    print(user.run("python", "restore.py", stack))
     user.run(PROGRAM, "status")

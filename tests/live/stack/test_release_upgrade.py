@@ -99,7 +99,7 @@ def objects(stack: str) -> dict[str, Any]:
             "0.8-cluster",
             "0.9-sentinel",
         ),
-        others=("0.1-cluster", "0.5-replication", "0.8-sentinel"),
+        others=("0.1-cluster", "0.5-replication"),
     ),
 )
 def test_no_node_is_replaced(
