@@ -25,7 +25,8 @@ steps have added all nodes that they can."""
 LEAST_SAMPLES = 9
 START_SECONDS = 60.0
 TWO_DECIMALS_BELOW = 10
-COUNT = "ls /proc/[0-9]*/fd 2>/dev/null | grep -c '^[0-9]'; du -sm {folder} | cut -f 1"
+COUNT = "ls /proc/[0-9]*/fd 2>/dev/null | grep -c '^[0-9]'; du -sm {folder} 2>/dev/null | cut -f 1"
+"""Processes end and files vanish while they are counted. A folder that cannot be read gives no size, and so fails."""
 
 
 def usage_of(stack: Stack, access: Access) -> Usage:
