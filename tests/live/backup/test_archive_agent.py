@@ -169,7 +169,7 @@ def away(stack: Stack, server: RestServer | None) -> Iterator[None]:
 
 
 @pytest.mark.full
-@only_on("cluster-over-rest")
+@only_on("standalone", "cluster-over-rest")
 def test_an_agent_that_is_killed_and_a_flushall_while_the_repository_is_away_leave_no_hole(
     stack: Stack, server: RestServer | None
 ) -> None:
