@@ -13,7 +13,7 @@ in_both = pytest.mark.parametrize("way", ["socket", "dind"])
 STOCK_CLIENTS = """
 import os, pytest, redis
 
-@pytest.mark.redis_sandbox(topology=["standalone", "replication", "sentinel", "cluster"], tls=TLS, engine=ENGINE)
+@pytest.mark.redis_sandbox(topology=["standalone", "replication", "sentinel", "cluster"], tls="required", engine=ENGINE)
 def test_a_stock_client_works_through_a_failover(redis_sandbox):
     kind = redis.RedisCluster if redis_sandbox.topology == "cluster" else redis.Redis
     values = {f"key-{number}": os.urandom(100_000) for number in range(30)}
@@ -43,7 +43,7 @@ def with_plugins(job, runner):
 @pytest.mark.separate(seconds=120)
 def test_the_fixture_has_all_topologies(runner):
     with runner.job("dind") as job:
-        job.write("test_shop.py", STOCK_CLIENTS.replace("TLS", '"required"'))
+        job.write("test_shop.py", STOCK_CLIENTS)
         assert "4 passed" in job.run("python -m pytest -x -o redis_sandboxes_kept=1 test_shop.py")
         assert runner.left() == []
 

@@ -153,15 +153,15 @@ def test_the_stack_of_the_page_outlives_its_authority(stack_of_page, tmp_path):
         first_day.run("sh", "-c", f"{COMMAND} backup secret {name} --stack {stack} < {name}")
     application = Application.of(first_day, stack, tmp_path / "ca.crt")
     endpoints = [urlsplit(urls["url"]) for urls in application.connection["host"]["endpoints"].values()]
-    told, files = None, {}
+    notice_day, files = None, {}
     for visits, day in enumerate(range(STEP_DAYS, 3 * 366, STEP_DAYS), start=1):
         today, endpoint = with_startup_code(operator, LATER.format(days=day)), endpoints[visits % len(endpoints)]
         code, mail = run_cron(today, stack)
         assert code == 0, f"on day {day}: {mail}"
         if "need the new `connection`" in mail:
-            assert told is None, f"a second notice on day {day}"
-            told = day
-        if told and day - told == 5 * STEP_DAYS:  # the person takes months
+            assert notice_day is None, f"a second notice on day {day}"
+            notice_day = day
+        if notice_day and day - notice_day == 5 * STEP_DAYS:  # the person takes months
             application = Application.of(today, stack, tmp_path / "ca.crt")
         # Nothing may expire before the next run.
         assert application.ask("INCR visits", day + STEP_DAYS, (endpoint.hostname, endpoint.port)) == f":{visits}", f"day {day}"
@@ -172,7 +172,7 @@ def test_the_stack_of_the_page_outlives_its_authority(stack_of_page, tmp_path):
             found = (path for kept in (".local", ".pulumi", ".cache") for path in Path(operator.env["HOME"], kept).rglob("*"))
             files[day] = {path for path in found if path.is_file() and ".log" not in path.name} - {*history_of(operator, stack)}
 
-    assert told is not None and 3650 - age - told > 6 * 30
+    assert notice_day is not None and 3650 - age - notice_day > 6 * 30
     assert len(files) < 7, "something was renewed more than once a year"
     today.run(COMMAND, "backup", "create", "--stack", stack)
     assert json.loads(today.run(COMMAND, "connection", "--stack", stack, "--json"))["ca"].count("BEGIN CERTIFICATE") == 1
