@@ -19,6 +19,7 @@ NUMBERS=$(seq "${HOSTS_COUNT:-3}")
 # A machine that lost its power needs this long to boot. A swarm gives a host up after 15 to 17 s, and one that is back at that very
 # moment can stay down for it (docs/limits.md).
 BOOT_SECONDS=20
+CRON_SECONDS=20
 OTHER_DEBIAN="$(dirname "$0")/other_engine.sh"
 address() { echo "$NET.1$1"; }
 on() { DOCKER_CERT_PATH="$1/certs" docker --tlsverify -H "tcp://$(address "$2"):2376" "${@:3}"; }
@@ -164,7 +165,10 @@ restart() {
         connect "$1"
     fi
     start "$1" "$2"
-    cron "$1" "$2" || echo "host $1 has containers that do not start" >&2
+    # As on a real host, the job goes on by itself: it takes minutes to fail where the swarm has removed the host.
+    cron "$1" "$2" >>"$2/h$1/log" 2>&1 </dev/null &
+    local job=$! deadline=$((SECONDS + CRON_SECONDS))
+    while [ $SECONDS -lt $deadline ] && kill -0 "$job" 2>/dev/null; do sleep 0.2; done
 }
 
 # Runs the line that the guide puts into each host's crontab.
