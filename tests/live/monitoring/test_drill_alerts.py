@@ -1,4 +1,7 @@
-"""Drills raise the alerts that they declare. test_crashes_and_drills.py runs three more."""
+"""Drills raise the alerts that they declare. test_crashes_and_drills.py runs three more.
+
+The time limits of the drills are not judged here, so other tests may run beside these.
+"""
 
 import pytest
 
@@ -7,7 +10,7 @@ from tests.live.harness import build_image, throw_away_stack
 from tests.live.monitored import SCRAPE_SECONDS, SMALL, alerts_check, missing_nodes
 from tests.waiting import wait_until
 
-pytestmark = [pytest.mark.full, pytest.mark.timed]
+pytestmark = [pytest.mark.full, pytest.mark.separate(seconds=240)]
 
 
 def watched(stack):
