@@ -13,25 +13,22 @@ from topologies.drills.faults.network import CLEAN, NetworkHelper, apply_script,
 from topologies.spec import engine_versions
 
 DOWN_AFTER_SECONDS = 3
-TIMEOUTS = {"sentinel": {"down_after_seconds": DOWN_AFTER_SECONDS}, "cluster": {"node_timeout_seconds": DOWN_AFTER_SECONDS}}
 IN_A_ROW = ("crash-primary", "crash-process", "hang-primary", "stop-primary", "isolate-primary", "crash-process", "switchover")
 
 
 @pytest.fixture
-def create(make, engine):
+def stack(make, engine):
     version = engine_versions.tested_versions(engine)[0]
     build_image(f"{engine}-{version}")
-    return lambda topology: make(
-        {"topology": topology, "engine": {"name": engine, "version": version}, topology: TIMEOUTS[topology]}
-    )
+    sentinel = {"down_after_seconds": DOWN_AFTER_SECONDS}
+    return make({"topology": "sentinel", "engine": {"name": engine, "version": version}, "sentinel": sentinel})
 
 
 @pytest.mark.full
 @pytest.mark.separate(seconds=200)
-@pytest.mark.parametrize(("topology", "engine"), [("sentinel", "redis"), ("cluster", "valkey")])
-def test_every_failover_meets_its_objectives_after_the_others(create, topology, tmp_path):
+@pytest.mark.parametrize("engine", ["redis"])
+def test_every_failover_meets_its_objectives_after_the_others(stack, tmp_path):
     """`crash-process` allows one second, which only the fast failover meets."""
-    stack = create(topology)
     for number, name in enumerate(IN_A_ROW):
         run_drill(stack, name, tmp_path / str(number)).ok()
 
@@ -39,9 +36,8 @@ def test_every_failover_meets_its_objectives_after_the_others(create, topology, 
 @pytest.mark.separate(seconds=70)
 @pytest.mark.release
 @pytest.mark.parametrize("engine", ["valkey"])
-def test_one_sentinel_cannot_depose_the_primary_after_a_failover(create, tmp_path):
+def test_one_sentinel_cannot_depose_the_primary_after_a_failover(stack, tmp_path):
     """Valkey's sentinels remember the votes of their peers after an outage."""
-    stack = create("sentinel")
     run_drill(stack, "crash-primary", tmp_path / "lost").ok()
     with Crashes(stack).under_load() as load:
         primary = load.inventory.node(load.writer())

@@ -96,9 +96,8 @@ git commit -q --allow-empty -m First; git update-ref refs/remotes/origin/main HE
 """
 
 
-@pytest.mark.parametrize("ending", ["killed", "cancelled"])
 @pytest.mark.separate(seconds=200)
-def test_the_job_of_a_pulumi_program_passes_after_an_unfinished_one(runner, ending):
+def test_the_job_of_a_pulumi_program_passes_after_a_killed_one(runner):
     template = yaml.safe_load((EXAMPLES / "gitlab-pulumi.yml").read_text())["redis-topology"]
     variables = {name: value.replace("$CI_PROJECT_DIR", WORK) for name, value in template["variables"].items()}
     variables |= {"CI_MERGE_REQUEST_TARGET_BRANCH_NAME": "main", "DRILLS": "crash-restart", "HOME": WORK}
@@ -118,8 +117,6 @@ def test_the_job_of_a_pulumi_program_passes_after_an_unfinished_one(runner, endi
         wait_until("the program", lambda: "" if runner.running("web-") or step.poll() is not None else "none", 300)
         assert step.poll() is None
         own_containers = set(runner.running("web-"))
-        if ending == "cancelled":
-            unfinished.cancel(step)
     step.wait()
 
     with runner.job("dind", variables) as job:

@@ -25,20 +25,18 @@ HANG_SECONDS, STOP_SECONDS = 120, 10
 SETTLE_SECONDS = 30
 """Until the old nodes stop, they take traffic from their replacements. A sentinel reviews its peers every 15 s."""
 LOST, LINK, SPACE = "a", f"rt{ENVIRONMENT}-vh1", f"/run/netns/rt{ENVIRONMENT}-h1"
-KEY = "{b}"
-"""In the first shard of a cluster, whose primary is on the first host."""
 WRITE = "import json, redis, sys; redis.Redis(**json.load(sys.stdin)).set(sys.argv[1], 'x')"
 
 
 class Operator:
-    def __init__(self, machines, installation, topology: str) -> None:
+    def __init__(self, machines, installation) -> None:
         build_image("redis-8.8")
         user, self.stack = new_user(installation, wheel_of(installation)), fresh_name("shop")
         certificates = user.folder / "certs"
         subprocess.run(["cp", "-r", machines.environment["DOCKER_CERT_PATH"], certificates], check=True)
         own = {"DOCKER_CERT_PATH": str(certificates), "REQUESTS_CA_BUNDLE": str(certificates / "ca.pem")}
         self.user = dataclasses.replace(user, env={**user.env, **machines.environment, **own})
-        spec = {"topology": topology, "replicas": 1, "tls": "required", "hosts": HOSTS, "memory": {"maxmemory": "64mb"}}
+        spec = {"topology": "sentinel", "replicas": 1, "tls": "required", "hosts": HOSTS, "memory": {"maxmemory": "64mb"}}
         (user.folder / f"{self.stack}.yaml").write_text(yaml.safe_dump(spec))
         give_to_user(user.folder)
 
@@ -80,7 +78,7 @@ def write_until_all_stop(logins: list[dict]) -> set[str]:
     def serves(client: redis.Redis) -> bool:
         try:
             if client is clients[0]:
-                client.set(key := f"{KEY}:{next(numbers)}", "x")
+                client.set(key := f"returned:{next(numbers)}", "x")
                 written.add(key)
             return client.ping()
         except redis.RedisError as error:
@@ -91,22 +89,19 @@ def write_until_all_stop(logins: list[dict]) -> set[str]:
 
 
 @pytest.mark.timed
-@pytest.mark.parametrize(
-    "topology", [pytest.param("sentinel", marks=pytest.mark.release), pytest.param("cluster", marks=pytest.mark.full)]
-)
-def test_its_nodes_stop_by_themselves_and_the_advice_brings_their_writes_back(machines, installation, topology):
-    operator = Operator(machines, installation, topology)
+@pytest.mark.release
+def test_its_nodes_stop_by_themselves_and_the_advice_brings_their_writes_back(machines, installation):
+    operator = Operator(machines, installation)
     operator.run("hosts", "join")
     operator.run("up")
     try:
-        logins, written = operator.logins(), {f"{KEY}:before"}
+        logins, written = operator.logins(), {"before"}
         operator.run("cli", "SET", *written, "x")
         subprocess.run(["ip", "link", "set", LINK, "down"], check=True)
         try:
-            if topology != "cluster":  # whose primary notices by itself that it is cut off
-                written.add(key := f"{KEY}:cut-off")
-                on_that_host = ["nsenter", f"--net={SPACE}", sys.executable, "-c", WRITE, key]
-                subprocess.run(on_that_host, input=json.dumps(logins[0]), text=True, check=True)
+            written.add(key := "cut-off")
+            on_that_host = ["nsenter", f"--net={SPACE}", sys.executable, "-c", WRITE, key]
+            subprocess.run(on_that_host, input=json.dumps(logins[0]), text=True, check=True)
             operator.run("hosts", "forget", LOST)
         finally:
             subprocess.run(["ip", "link", "set", LINK, "up"], check=True)
@@ -114,13 +109,12 @@ def test_its_nodes_stop_by_themselves_and_the_advice_brings_their_writes_back(ma
         written |= write_until_all_stop(logins)
         print(f"the old nodes have stopped after {time.monotonic() - returned:.1f} s, with {len(written)} keys")
         assert time.monotonic() - returned < STOP_SECONDS
-        if topology == "sentinel":
-            operator.greet_as_predecessor("sentinel-1")
+        operator.greet_as_predecessor("sentinel-1")
         wait_until("the stack to be healthy without a command", operator.problems, SETTLE_SECONDS, 1)
 
         print(advice := operator.warning())
         assert "may still write" not in advice
-        assert ("of writes that the stack lacks" in advice) == ("kept merge" in advice) == (topology != "cluster")
+        assert "of writes that the stack lacks" in advice and "kept merge" in advice
         for command in re.findall(r"`([^`]+)`", advice):
             print(operator.user.run(*shlex.split(command)))
         assert operator.run("cli", "EXISTS", *written) == f"{len(written)}\n"

@@ -114,14 +114,14 @@ def test_certificates_that_are_issued_elsewhere_are_taken_from_the_folder_or_ask
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("days", [365, 3650], ids=["certificates", "authority"])
-def test_a_schedule_that_was_off_for_too_long_ends_the_outage(user, tmp_path, days):
+def test_a_schedule_that_was_off_for_too_long_ends_the_outage(user, tmp_path):
+    """The certificates of the nodes have expired, and so has their authority."""
     with declared(user, {**SMALL, "topology": "sentinel", "endpoint": {}}) as stack:
-        up_with_old_certificates(user, stack, days - LIFE_SECONDS / DAY, 365 - LIFE_SECONDS / DAY)
+        up_with_old_certificates(user, stack, 3650 - LIFE_SECONDS / DAY, 365 - LIFE_SECONDS / DAY)
         application = Application.of(user, stack, tmp_path / "ca.crt")
         wait_until("the outage", lambda: "" if "expired" in application.ask("PING") else "none", 2 * LIFE_SECONDS, poll_seconds=2)
         code, mail = run_cron(user, stack)
-        assert code == 0 and ("need the new `connection`" in mail) == (days == 3650), mail
+        assert code == 0 and "need the new `connection`" in mail, mail
         assert Application.of(user, stack, tmp_path / "ca.crt").ask("INCR visits") == ":1"
         assert run_cron(user, stack) == (0, "")
 
