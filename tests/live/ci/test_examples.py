@@ -122,7 +122,7 @@ def test_the_job_of_a_pulumi_program_passes_after_a_killed_one(runner):
     with runner.job("dind", variables) as job:
         check_out(job)
         job.run(script)
-        wait_until("the end of the tunnel", lambda: " ".join(runner.running("-tunnel-")), 30)
-        assert set(runner.left()) <= own_containers, "only a container of the user's program is not ours to remove"
+        # Docker removes the tunnel's container a moment after its end. That of the user's program is not ours to remove.
+        wait_until("the removal of everything else", lambda: " ".join(set(runner.left()) - own_containers), 30)
         assert "what this change does" in job.run("cat reports/comment.md")
         assert job.run("ls reports/*/junit.xml").split() == ["reports/crash-restart/junit.xml", "reports/verify-cache/junit.xml"]
