@@ -18,3 +18,7 @@ def test_timed_files_come_last_and_a_file_stays_together():
 def test_monitored_files_are_far_apart():
     tests = ordered("m::monitored", "n::monitored", "a::plain", "b::plain", "c::plain", "d::plain")
     assert [test[0] for test in tests] == list("mabncd")
+
+
+def test_the_longest_file_comes_first():
+    assert [test[0] for test in ordered("a::plain", "b::one", "b::two")] == list("bba")
