@@ -113,5 +113,7 @@ class TestStandalone(DefaultStack):
     def test_run_all_runs_those_that_fit(self, stack: Stack, tmp_path: Path) -> None:
         inventory = stack.access().inventory
         fitting = {one.name for one in catalogue().values() if one.misfit(inventory) is None}
-        result = drill(stack, "run-all", "--report", str(tmp_path), "--json", seconds=SECONDS_PER_DRILL * len(fitting)).ok()
+        result = drill(
+            stack, "run-all", "--no-up", "--report", str(tmp_path), "--json", seconds=SECONDS_PER_DRILL * len(fitting)
+        ).ok()
         assert {entry["drill"]: entry["result"] for entry in json_of(result)} == dict.fromkeys(fitting, "met")

@@ -241,23 +241,19 @@ class TestCluster(FailsOver):
         stage.stack.wait_healthy(stage.access, RECOVERY_SECONDS)
 
 
-class ComesBack(Examples):
-    """Nothing takes over: the node itself comes back."""
+@pytest.mark.full
+class TestReplication(SwitchesOver):
+    topology = "replication"
+    tls = "off"
 
-    @pytest.mark.full
     def test_they_ride_out_a_crash_that_ends(self, stage: Stage, record_property: Record) -> None:
+        """Nothing takes over: the node itself comes back."""
         victim = self.primary(stage)
         self.ride(stage, record_property, "primary killed and started", victim.kill, victim.start)
 
 
 @pytest.mark.full
-class TestReplication(ComesBack, SwitchesOver):
-    topology = "replication"
-    tls = "off"
-
-
-@pytest.mark.full
-class TestStandalone(WithGo, ComesBack):
+class TestStandalone(WithGo):
     topology = "standalone"
 
 

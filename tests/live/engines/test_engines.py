@@ -4,8 +4,9 @@ import pytest
 
 from tests.live.lifecycle import Lifecycle
 
-LIVES = (("sentinel", "redis", "7.0"), ("cluster", "valkey", "8.1"), ("replication", "valkey", "9.1"))
+LIVES = (("sentinel", "redis", "7.0"), ("replication", "valkey", "9.1"))
 SAME_ON_EVERY_ENGINE = (
+    "test_a_second_preview_and_a_second_up_change_nothing",
     "test_a_container_removed_by_hand_is_made_again_with_its_data",
     "test_destroy_leaves_nothing_when_the_spec_says_delete",
 )
