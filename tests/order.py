@@ -10,19 +10,18 @@ from tests.parts import estimate, scope_of
 def for_two_workers(items: list[pytest.Item]) -> list[pytest.Item]:
     """Spread the monitored tests evenly among the others, and put the timed ones last. A class or file stays together.
 
-    The longest come first, so that no worker is still busy with one when the timed tests begin.
+    A timed test waits for the other worker, so the longest files come first, and those with some timed tests after the rest.
     """
     scopes: dict[str, list[pytest.Item]] = defaultdict(list)
     for item in items:
         scopes[scope_of(item.nodeid)].append(item)
 
-    kinds: dict[tuple[bool, bool], list[str]] = defaultdict(list)
+    kinds: dict[tuple[int, bool], list[str]] = defaultdict(list)
     for scope, tests in sorted(scopes.items(), key=lambda pair: -sum(map(estimate, pair[1]))):
-        is_timed = all(test.get_closest_marker("timed") for test in tests)
+        timed = [test.get_closest_marker("timed") for test in tests]
+        stage = 2 if all(timed) else 1 if any(timed) else 0
         is_monitored = any(test.get_closest_marker("monitored") for test in tests)
-        kinds[is_timed, is_monitored].append(scope)
+        kinds[stage, is_monitored].append(scope)
 
-    places = {
-        scope: (is_timed, number / len(alike)) for (is_timed, _), alike in kinds.items() for number, scope in enumerate(alike)
-    }
+    places = {scope: (stage, number / len(alike)) for (stage, _), alike in kinds.items() for number, scope in enumerate(alike)}
     return [item for scope in sorted(scopes, key=places.__getitem__) for item in scopes[scope]]

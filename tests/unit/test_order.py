@@ -12,7 +12,7 @@ def ordered(*tests: str) -> list[str]:
 
 
 def test_timed_files_come_last_and_a_file_stays_together():
-    assert ordered("a::timed", "b::timed", "b::plain", "c::plain") == ["b::timed", "b::plain", "c::plain", "a::timed"]
+    assert ordered("a::timed", "b::timed", "b::plain", "c::plain") == ["c::plain", "b::timed", "b::plain", "a::timed"]
 
 
 def test_monitored_files_are_far_apart():
