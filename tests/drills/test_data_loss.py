@@ -57,7 +57,7 @@ class WithBackups:
 
 
 class DataLoss(WithBackups):
-    """Subclassed for each topology, with a share of the drills. test_catalogue.py runs all of them on a cluster."""
+    """Subclassed by other topologies, each with a share of the drills. test_catalogue.py runs all of them on a cluster."""
 
     names: ClassVar[tuple[str, ...]]
 
@@ -76,12 +76,6 @@ class TestStandaloneOverRest(DataLoss):
     topology = "standalone"
     names = ("corrupt-backup",)
     remote = True
-
-
-@pytest.mark.full
-class TestReplication(DataLoss):
-    topology = "replication"
-    names = ("lose-one-shard",)
 
 
 @pytest.mark.full

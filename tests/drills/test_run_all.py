@@ -75,7 +75,7 @@ class TestSentinel(EveryDrill):
         *IN_A_ROW,  # test_one_stack.py
         *WITHOUT_FAILOVER,
         "rotate-passwords",  # test_rotation.py
-        "enable-tls",  # test_tls.py, and the drill runs on a cluster
+        "enable-tls",  # test_catalogue.py, and test_tls.py switches a Sentinel stack
         *("crash-replica", "fill-disk", "replace-node"),  # they change no role either, and run with plain replication
     )
 
@@ -85,6 +85,7 @@ class TestCluster(EveryDrill):
     topology = "cluster"
     elsewhere = (
         "rotate-passwords",  # test_catalogue.py: the same steps as with plain replication
+        "enable-tls",  # test_catalogue.py, and test_tls.py switches a cluster
         "stop-primary",  # test_controls.py
         *("lossy-link", "fill-disk", "slow-consumer"),  # they change no role, and run on a standalone
         "replace-node",  # test_catalogue.py has replace-primary

@@ -1,4 +1,4 @@
-"""Drills raise the alerts that they declare. test_crashes_and_drills.py runs three more.
+"""Drills raise the alerts that they declare: one drill for each cause. test_crashes_and_drills.py runs three more.
 
 The time limits of the drills are not judged here, so other tests may run beside these.
 """
@@ -23,9 +23,9 @@ def watched(stack):
 @pytest.mark.parametrize(
     ("topology", "drills"),
     [
-        ("cluster", "crash-primary hang-primary slow-consumer replace-primary crash-replica lose-majority"),
-        ("sentinel", "restart-all split-replicas lose-sentinels"),
-        ("replication", "crash-restart crash-takeover hang-takeover"),
+        ("cluster", "crash-primary slow-consumer replace-primary crash-replica"),
+        ("sentinel", "split-replicas lose-sentinels"),
+        ("replication", "hang-takeover"),
     ],
     ids=["cluster", "sentinel", "replication"],
 )
@@ -41,5 +41,5 @@ def test_on_several_hosts(machines, tmp_path, pytestconfig):
     with stack_on(machines, "declared", tmp_path, pytestconfig, spec) as stack:
         stack.script("hosts", "join").ok()
         watched(stack)
-        for drill in ("restart-host", "isolate-host", "lose-host"):
+        for drill in ("restart-host", "lose-host"):
             assert alerts_check(stack, drill).endswith("fired in time")

@@ -34,9 +34,10 @@ def stack(user):
         remove_components(name)
 
 
-@pytest.mark.parametrize("script", [pytest.param("two_faults.py", marks=pytest.mark.release), "reshard_during_failure.py"])
+@pytest.mark.parametrize(
+    "script", [pytest.param("two_faults.py", marks=pytest.mark.release), "reshard_during_failure.py", "restore.py"]
+)
 def test_the_script_passes_and_leaves_a_healthy_stack(user, stack, script):
-    """test_on_three_hosts.py runs restore.py."""
     print(user.run("python", script, stack))
     user.run("redis-topologies", "status", "--stack", stack)
 
