@@ -38,13 +38,15 @@ certify() {
     cd - >/dev/null
 }
 
+# is_running N FOLDER: the pid of a killed engine may belong to another process by now.
+is_running() { [ -f "$2/h$1/pid" ] && grep -qsF -- "$2/h$1/pid" "/proc/$(cat "$2/h$1/pid")/cmdline"; }
+
 start() {
     local folder="$2/h$1" debian=()
     mkdir -p "$folder/run"
     [ -f "$folder/daemon.json" ] || cp /etc/docker/daemon.json "$folder/" 2>/dev/null || echo '{}' >"$folder/daemon.json"
     [ ! -f "$folder/is-28" ] || debian=(bash "$OTHER_DEBIAN" within "$2" "$folder/run")
-    # The pid of a killed engine may have been reused.
-    if [ -f "$folder/pid" ] && grep -qsF -- "$folder/pid" "/proc/$(cat "$folder/pid")/cmdline"; then return; fi
+    if is_running "$1" "$2"; then return; fi
     # Remove the pid files, as a reboot would: a reused pid could also be mistaken for containerd.
     rm -f "$folder/pid" "$folder/exec/containerd/containerd.pid"
     # nsenter, not `ip netns exec`, which hides the cgroup mounts.
@@ -138,6 +140,7 @@ lose() {
     ip link set "rt$ENVIRONMENT-vh$1" down
     echo $(($(date +%s) + BOOT_SECONDS)) >"$2/h$1/booted"
     stop_ssh "$1"
+    is_running "$1" "$2" || return 0
     local pid
     pid="$(cat "$2/h$1/pid")"
     for shim in $(pgrep -f -- "$2/h$1/exec" || true); do pkill -KILL -P "$shim" || true; done
@@ -180,6 +183,7 @@ cron() {
 empty_and_stop() {
     local pid
     stop_ssh "$1"
+    is_running "$1" "$2" || return 0
     on "$2" "$1" ps -aq | while read -r container; do on "$2" "$1" rm -f "$container" >/dev/null </dev/null; done || true
     pid="$(cat "$2/h$1/pid")"
     kill "$pid" 2>/dev/null || true
