@@ -95,13 +95,14 @@ def test_a_user_with_too_many_rights_and_an_open_default_user_are_found(stack: S
 
 @pytest.mark.full
 def test_an_open_slot_is_found(stack: Stack, access: Access) -> None:
-    other = ask(access, "node-2-1", "CLUSTER", "MYID")
-    ask(access, "node-1-1", "CLUSTER", "SETSLOT", "0", "MIGRATING", other)
+    """A mark at the owner would also fail a check whose random key falls into that slot."""
+    owner = ask(access, "node-1-1", "CLUSTER", "MYID")
+    ask(access, "node-2-1", "CLUSTER", "SETSLOT", "0", "IMPORTING", owner)
     try:
         found = failed(verify(stack, NOT_AS_DECLARED))
-        assert found == {"no slot is open": {"node-1-1"}, "the stack as a whole is as declared": {""}}
+        assert found == {"no slot is open": {"node-2-1"}, "the stack as a whole is as declared": {""}}
     finally:
-        ask(access, "node-1-1", "CLUSTER", "SETSLOT", "0", "STABLE")
+        ask(access, "node-2-1", "CLUSTER", "SETSLOT", "0", "STABLE")
 
 
 @pytest.mark.full
