@@ -130,6 +130,18 @@ has_only_changed_id() {
     is_pin_current
 }
 
+# has_linked_former_log INFO: true if a replica has had a full sync, but the new links are still to the log from before it.
+# A server writes its new log only after the sync.
+has_linked_former_log() {
+    local info="$1" base
+    case $info in
+        *"master_replid:$pinned_history"*) return 1 ;;
+        *role:slave*second_repl_offset:-1*) base=$(log_files "$PINNED.new" '*.base.*') ;;
+        *) return 1 ;;
+    esac
+    [ "$base" -ef "$PINNED/appendonlydir/${base##*/}" ]
+}
+
 # is_unfollowed_primary INFO RECEIVED: true for a primary that has neither copied a node nor been followed since its start.
 is_unfollowed_primary() {
     local info="$1" received="$2"
@@ -292,8 +304,8 @@ adopt_history() {
         former_history=$(printf '%s\n' "$info" | field master_replid2)
         parent=$((branch_offset - 1))@$former_history
     fi
-    if [ -e "$HISTORIES/$history.vouched" ]; then # that history goes on
-        rm -f "$HISTORIES/$history.vouched"
+    if [ -e "$HISTORIES/$history.vouched" ] || [ -e "$HISTORIES/$history.reached" ]; then # that history goes on beyond them
+        rm -f "$HISTORIES/$history.vouched" "$HISTORIES/$history.reached"
     fi
     commit_pin "$history" "$content" "$received" "$parent"
 }
@@ -351,6 +363,9 @@ review_pin() {
         *role:slave*) received=replica ;;
         *) return "$NO_ANSWER" ;;
     esac
+    if has_linked_former_log "$info"; then # It is no part of the new history. Without `linked`, the next review is due at once.
+        rm -rf "$PINNED.new/appendonlydir" "$PINNED.new/linked" || return 1
+    fi
     keep_replaced_files "$info" "$pinned_history" "$received" "$pinned_received" || return 1
     renew_pin "$info" "$received" "$pinned_history" "$pinned_parent" || return 1
     is_reviewed=yes

@@ -232,6 +232,34 @@ def test_two_promotions_within_a_second_keep_nothing(create, engine, persistence
     assert verdicts(outages) == []
 
 
+def test_a_replica_that_once_missed_a_review_moves_to_another_shard_without_a_word(create) -> None:
+    outages = create("cluster", persistence=AOF)
+    observation = observe_stack(outages.access)
+    replica = next(node for node in observation.nodes if not node.is_primary)
+    other = next(
+        name for name in outages.primaries() if outages.inventory.node(name).address != replica.replication.primary_address
+    )
+    history = replica.replication.replication_id
+
+    with Fleet(outages.access) as fleet:
+        link = fleet.links[replica.name]
+        _, limit = link.ask("CONFIG", "GET", "maxclients")
+        link.ask("CONFIG", "SET", "maxclients", 1)
+        asked = f"touch /data/appendonlydir; [ -e /data/histories/{history}.reached ] || echo not yet"
+        wait_until("the replica to ask its shard", lambda: outages.run(replica.name, asked), SETTLE_SECONDS)
+        link.ask("CONFIG", "SET", "maxclients", limit)
+    outages.write("later")
+    wait_until_durable(outages.access)
+    outages.await_sample(replica.name)
+    wait_until("a review", lambda: outages.run(replica.name, "[ ! -e /data/pinned.new ] || echo not yet"), SETTLE_SECONDS)
+
+    with stopped_watcher(outages, replica.name):
+        outages.ask(replica.name, "CLUSTER", "REPLICATE", outages.ask(other, "CLUSTER", "MYID"))
+        outages.await_node(replica.name, lambda node: node.replication.link_up and node.replication.replication_id != history)
+    outages.await_node(replica.name, lambda node: has_reviewed(outages, node))
+    assert verdicts(outages) == ["covered"]
+
+
 def import_slot(outages: Outages, name: str, key: str) -> None:
     """The server counts the bytes of an atomic migration as those of a replication."""
     slot = key_slot(key.encode())

@@ -18,6 +18,7 @@ ask() {
         127.0.0.1,INFO) printf '%s\\n' $INFO ;;
         127.0.0.1,CONFIG) printf '%s\\n' "$6" "${DISKLESS_LOAD:-disabled}" ;;
         127.0.0.1,*) echo "$4 $5" | tee -a "$DATA/asked" ;;
+        silent,*) ;;
         *) [ -z "$PRIMARY" ] || { printf '%s\\n' role:master $PRIMARY; echo "title $TITLE"; } ;;
     esac
 }
@@ -187,6 +188,29 @@ def test_the_verdict_after_a_failover(run, case: str, tmp_path: Path) -> None:
     run(f"new_log 1; write 1; review_pin; sample old 1000; {last_run}; pin_at_start; new_log 2", AOF="yes")
     run("review_pin", AOF="yes", INFO=AFTER, PRIMARY=branched_at(reached))
     assert verdicts(tmp_path) == [expected]
+
+
+@pytest.mark.parametrize(("primary", "expected"), [("master_replid:old master_repl_offset:1100", "covered"), ("", "unknown")])
+def test_an_answer_from_before_later_writes_decides_nothing(run, primary: str, expected: str, tmp_path: Path) -> None:
+    """The replica ends in another shard, whose primary does not know its history."""
+    following = "role:slave master_host:peer master_replid:old db0:keys=1"
+    run("new_log 1; write 1; review_pin; sample old 1000", AOF="yes", INFO=following)
+    run("learn_reach_of_pin", PRIMARY="master_replid:old master_repl_offset:1000")
+    run("review_pin; write 2; sample old 1100; new_log 2", AOF="yes", INFO=following)
+    run("review_pin", AOF="yes", INFO=AFTER.replace("master_host:peer", "master_host:silent"), PRIMARY=primary)
+    assert verdicts(tmp_path) == [expected]
+
+
+@pytest.mark.parametrize(("meanwhile", "expected"), [(":", ["covered"]), ("review_files", ["covered", "covered"])])
+def test_the_log_from_before_a_full_sync_is_not_judged_by_the_history_after_it(run, meanwhile, expected, tmp_path: Path) -> None:
+    """A cluster moves a replica to another shard, and a restore moves it back."""
+    synced = f"{AFTER} second_repl_offset:-1"
+    run("new_log 1; write 9; review_pin; sample old 1000; new_manifest", AOF="yes")
+    run("review_pin", AOF="yes", INFO=f"{synced} aof_rewrite_in_progress:1", PRIMARY=branched_at(1000))
+    idle = "rewrite_log_with_hole() { :; }; back_up_cluster_state() { :; }; files_due_in=9"
+    run(f"{idle}; new_log 2; sample new 0; {meanwhile}; new_log 3", AOF="yes", INFO=synced)
+    run("review_pin", AOF="yes", INFO=synced.replace(":new", ":third"), PRIMARY="master_replid:new master_repl_offset:0")
+    assert verdicts(tmp_path) == expected
 
 
 def test_a_primary_that_returns_is_judged_by_the_history_from_before_its_crash(run, tmp_path: Path) -> None:
