@@ -4,6 +4,7 @@
 #   stand_in  the replica that this node has promoted in its place (stand_in.sh)
 . "$scripts/who_is_primary.sh"
 . "$scripts/forgotten_promotion.sh"
+. "$scripts/open_imports.sh"
 . "$scripts/shard_ids.sh"
 FOLLOW_NOBODY='replicaof 127.0.0.1 1'
 
@@ -268,6 +269,7 @@ settle_role() {
     fi
     if [ "$TOPOLOGY" = cluster ]; then
         adopt_forgotten_promotion
+        abandon_open_imports
         align_shard_ids
     fi
     saved_line=$(saved_role_line) || die "cannot read the role from $DATA/server.conf"

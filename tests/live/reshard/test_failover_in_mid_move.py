@@ -13,7 +13,7 @@ from tests.live.sandboxes import running_stack
 from tests.waiting import wait_until
 from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.network import CLEAN, NetworkHelper, apply_script, drop_rules
-from topologies.errors import CheckFailed, Undetermined
+from topologies.errors import CheckFailed, Undetermined, Unreachable
 from topologies.operations.reshard import key_mover, slot_ownership
 from topologies.operations.reshard.move_slots import carry_out, resume
 from topologies.operations.reshard.proposal import propose
@@ -30,8 +30,8 @@ def stack(engine, tmp_path, pytestconfig):
         yield made
 
 
-def fail_source_in_mid_move(stack, access, monkeypatch):
-    """Stop a move when the keys of its first slots are at the target, and let the source's replica take over."""
+def stop_in_mid_move(access, monkeypatch):
+    """Stop a move when the keys of its first slots are at the target."""
 
     def stop(*_):
         raise CheckFailed("stopped by the test")
@@ -40,6 +40,10 @@ def fail_source_in_mid_move(stack, access, monkeypatch):
         patch.setattr(key_mover, "assign", stop)
         carry_out(access, propose(access, placement=dict.fromkeys(SLOTS, TARGET), method="keys"))
     wait_until_durable(access)
+
+
+def fail_source_in_mid_move(stack, access, monkeypatch):
+    stop_in_mid_move(access, monkeypatch)
     stack.container(SOURCE).kill()
     wait_until("a failover", lambda: "" if serves(access, SUCCESSOR) else "none yet", 30)
 
@@ -118,4 +122,27 @@ def test_slots_that_a_target_claims_as_it_dies_go_to_its_successor(stack, monkey
     stack.container(TARGET).start()
     stack.wait_healthy(access, 60)
     assert assert_whole(access).owners[0] == TARGET_REPLICA
+    assert lost(access, ledger) == []
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(("engine", "way_out"), [("valkey-9.1", "kill"), ("valkey-8.1", "unpause")])
+def test_a_frozen_target_never_takes_slots_from_its_successor(stack, way_out, monkeypatch):
+    """Valkey takes the slots that it was importing when it hears that their source has given them up, and raises its epoch."""
+    access = stack.access()
+    ledger = fill(access, "key", 5000)
+    stop_in_mid_move(access, monkeypatch)
+    target = stack.container(TARGET)
+    ask(access, TARGET, "CLUSTER", "SAVECONFIG")
+    target.pause()
+    wait_until("a failover", lambda: "" if serves(access, TARGET_REPLICA) else "none yet", 30)
+    with pytest.raises(Unreachable, match=f"Bring it back, or kill its container {target.name}"):
+        resume(access)
+
+    getattr(target, way_out)()
+    resume(access)
+    if way_out == "kill":
+        target.start()
+    stack.wait_healthy(access, 60)
+    assert {assert_whole(access).owners[slot] for slot in SLOTS[::100]} == {TARGET_REPLICA}
     assert lost(access, ledger) == []

@@ -16,7 +16,13 @@ from topologies.health.observing.parameters import REQUEST_LIMITS
 from topologies.health.observing.slots import ClusterSlots, cluster_slots, require_all_slots
 from topologies.operations.reshard import atomic_migration, large_keys
 from topologies.operations.reshard.arrivals import Arrivals, Count
-from topologies.operations.reshard.conflicting_owners import moved_by_others, outdated_marks, raise_epoch, stranded_slots
+from topologies.operations.reshard.conflicting_owners import (
+    moved_by_others,
+    outdated_marks,
+    raise_epoch,
+    require_no_hidden_importer,
+    stranded_slots,
+)
 from topologies.operations.reshard.journal import Journal, JournalEntry, timestamp
 from topologies.operations.reshard.key_mover import KeyMover, Progress
 from topologies.operations.reshard.keys_in_flight import InFlight, deliver, describe_missing
@@ -176,7 +182,7 @@ class _Run:
                     count = self._arrivals.count(cluster, sizes)
                     break
                 self._replaced.keep(cluster, half_moved)
-                self._require_writable((*half_moved, *moves))
+                self._require_ready_targets(cluster, (*half_moved, *moves))
                 entry = self._keep_emptied_primaries(cluster, entry or self._unplanned(), (*half_moved, *moves))
                 method = method_beside_indexes(self._access, moves, method_for(method, remaining, sizes))
                 if half_moved or self._has_foreign_marks(cluster) or method == "keys":
@@ -229,7 +235,8 @@ class _Run:
                 raise CheckFailed(f"{cluster.current_primary_for(flight.target)} lacks keys that were moved to {flight.target}")
             del self.in_flight[0]
 
-    def _require_writable(self, moves: Sequence[Move]) -> None:
+    def _require_ready_targets(self, cluster: ClusterSlots, moves: Sequence[Move]) -> None:
+        require_no_hidden_importer(cluster, self.journal.half_moved)
         if refusals := refusing_targets(self.fleet, moves, self._access.inventory.stack):
             raise Unreachable(joined("; ", refusals))
 

@@ -2,8 +2,16 @@
 
 from dataclasses import replace
 
+import pytest
+
 from tests.unit.cluster_views import formed, refresh, seen
-from topologies.operations.reshard.conflicting_owners import moved_by_others, outdated_marks, stranded_slots
+from topologies.errors import Unreachable
+from topologies.operations.reshard.conflicting_owners import (
+    moved_by_others,
+    outdated_marks,
+    require_no_hidden_importer,
+    stranded_slots,
+)
 from topologies.operations.reshard.journal import JournalEntry
 from topologies.operations.reshard.slot_plan import Move
 from topologies.servers.replies import SLOT_COUNT, OpenSlot
@@ -52,3 +60,16 @@ def test_slots_are_stranded_only_when_their_source_has_given_them_up_and_their_t
     assert stranded() == {"node-2-2": [0, 1]}
     source.up = False
     assert stranded() == {}, "a silent source may still own them"
+
+
+def test_a_silent_target_of_valkey_stops_a_move_if_its_docker_host_does_not_answer_either():
+    cluster = formed()
+    cluster.members["node-2-1"].up = False
+    on_redis = seen(cluster)
+    engine = on_redis.inventory.engine.model_copy(update={"name": "valkey"})
+    on_valkey = replace(on_redis, inventory=on_redis.inventory.model_copy(update={"engine": engine}))
+
+    require_no_hidden_importer(on_redis, [Move("node-1-1", "node-2-1", (0,))])
+    require_no_hidden_importer(on_valkey, [Move("node-1-1", "node-3-1", (0,))])
+    with pytest.raises(Unreachable, match="node-2-1 was importing slots"):
+        require_no_hidden_importer(on_valkey, [Move("node-1-1", "node-2-1", (0,))])
