@@ -27,6 +27,13 @@ def access(stack):
     print(stack.container("endpoint").logs(timestamps=True, tail=30).decode())
 
 
+def give_up_lost_writes(stack, access):
+    """A former primary may have writes that no replica got. It then keeps its files, which `verify` would report."""
+    stack.wait_healthy(access, SECONDS)
+    stack.script("status")  # it waits until that node has judged its files
+    run([sys.executable, "-m", "topologies.commands", "kept", "discard", "--accept-loss", "--stack", stack.name], stack.env).ok()
+
+
 @pytest.mark.release
 def test_url_leads_to_the_primary_and_read_url_to_each_replica(stack, access):
     primary = primary_of(access)
@@ -66,6 +73,7 @@ def test_after_a_crash_new_connections_wait_for_the_successor(stack, access):
         assert writers.errors.total() < 100, "without waiting, each writer would fail hundreds of times a second"
     finally:
         old.start()
+    give_up_lost_writes(stack, access)
 
 
 def test_a_hung_primary_loses_its_connections_and_gets_none_when_it_returns(stack, access):
@@ -86,8 +94,7 @@ def test_a_hung_primary_loses_its_connections_and_gets_none_when_it_returns(stac
     assert not writers.errors
     assert not writers.lost()
     assert client.get("never") is None
-    # The old primary may have run that request when it woke up. It then keeps its files, which `verify` would report.
-    run([sys.executable, "-m", "topologies.commands", "kept", "discard", "--accept-loss", "--stack", stack.name], stack.env).ok()
+    give_up_lost_writes(stack, access)
 
 
 def test_connections_outlive_a_silent_primary_and_the_loss_of_all_sentinels(stack, access):
