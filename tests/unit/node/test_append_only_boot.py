@@ -76,7 +76,7 @@ settle_role
 
 def settle(data: Path, shared: Path, topology: str, elsewhere: str) -> None:
     """Two starts of a node that was primary; `elsewhere` is whom the others name instead."""
-    env = {**os.environ, "DATA": str(data), "shared": str(shared), "LINK_PORT": "6379", "TOPOLOGY": topology,
+    env = {**os.environ, "DATA": str(data), "shared": str(shared), "LINK_PORT": "6379", "ENGINE": "redis", "TOPOLOGY": topology,
            "RESTART": "after-failover", "ELSEWHERE": elsewhere}  # fmt: skip
     answer = subprocess.run(["sh", "-uc", ASKED, "sh", str(ROLE)], env=env, check=True, capture_output=True, text=True)
     assert answer.stderr == ""

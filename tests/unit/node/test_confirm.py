@@ -278,5 +278,5 @@ def test_in_a_cluster_a_primary_with_slots_starts_with_its_writes_refused(
     if restored:
         (tmp_path / "restored").touch()
     values = {"DATA": str(tmp_path), "shared": str(tmp_path), "TOPOLOGY": "cluster", "RESTART": "at-once", "LINK_PORT": "6379"}
-    shell(f"{STUBS}; settle_role", **values)
+    shell(f"{STUBS}; settle_role", ENGINE="redis", **values)
     assert ("min-replicas-to-write 1000000" in (tmp_path / "server.conf").read_text()) == held
