@@ -1,5 +1,6 @@
 """Which stack a command means, from an installed package. A wrong guess would take the wrong stack down."""
 
+import json
 from pathlib import Path
 
 import pytest
@@ -76,6 +77,8 @@ def test_a_file_finds_its_stack_under_any_name_and_no_other():
 def test_a_file_of_the_same_name_does_not_change_a_deployed_stack(monkeypatch):
     stack = brought_up("a/redis.yaml")
     monkeypatch.setattr(stack.home, "export", dict)
+    config = json.dumps({f"{deployed_settings.PROJECT}:{key}": {"value": value} for key, value in stack.settings().items()})
+    monkeypatch.setattr(stack.home, "run", lambda *_, **__: config)
     monkeypatch.setattr(deployed_settings, "_deployed", lambda *_: Deployed(values=stack.settings()))
     take_over_settings(stack, print, Path("a/redis.yaml").resolve())
     with pytest.raises(UsageError, match="there is a stack redis already"):
