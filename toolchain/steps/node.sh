@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Provides Node.js, npm and the locked examples/node/node_modules, for the tests of the Node.js examples.
+# Provides the locked examples/node/node_modules, for the tests of the Node.js examples.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/../lib.sh"
 STEP_NAME=node
@@ -8,19 +8,13 @@ EXAMPLE="$REPO_ROOT/examples/node"
 # Written last, with a hash of the package files, so that an interrupted or outdated installation is detected.
 STAMP="$EXAMPLE/node_modules/.complete"
 # As package.json says ("engines").
-OLDEST=20
+OLDEST=26
 
 has() { command -v "$1" >/dev/null 2>&1; }
 
 major() { node --version | sed 's/^v\([0-9]*\).*/\1/'; }
 
 is_complete() { [ "$(cat "$STAMP" 2>/dev/null)" = "$(hash_of examples/node/package.json examples/node/package-lock.json)" ]; }
-
-install_packages() {
-    export DEBIAN_FRONTEND=noninteractive
-    apt-get -q update
-    apt-get install -qy --no-install-recommends -o DPkg::Lock::Timeout=120 nodejs npm
-}
 
 # Exactly what the lock file says, every package checked against its hash; no package runs a script of its own.
 install_modules() {
@@ -31,10 +25,7 @@ install_modules() {
 main() {
     take_lock node
     if ! has node || ! has npm; then
-        can_install_packages || die "$EXIT_UNREACHABLE" "Node.js or npm is missing, and only root on Debian installs them here;" \
-            "install Node.js $OLDEST or newer with npm, then run it again"
-        run_shown "installing nodejs npm" "$LOG_ROOT/node-apt.log" bash "$0" work install_packages ||
-            die "$EXIT_UNREACHABLE" "apt-get could not install nodejs and npm (log $LOG_ROOT/node-apt.log)"
+        die "$EXIT_UNREACHABLE" "Node.js or npm is missing; install Node.js $OLDEST or newer with npm, then run it again"
     fi
     [ "$(major)" -ge "$OLDEST" ] ||
         die "$EXIT_UNREACHABLE" "Node.js is $(node --version), the examples need $OLDEST or newer; put one first on PATH"

@@ -27,7 +27,7 @@ APP = "/app"
 """The folder of everything in the container."""
 HOST_OCTET = 240
 """The container's place in the stack's subnet; an address that Docker chooses could be that of a node that is down."""
-OLDEST_NODE = 20
+OLDEST_NODE = 26
 COPY_SECONDS = 300
 """For the hundred megabytes of Node.js, on a busy disk."""
 

@@ -29,7 +29,7 @@ def test_a_node_js_that_is_too_old_is_told_and_nothing_is_installed(tmp_path: Pa
         check=False,
     )
     assert done.returncode == 69
-    assert "Node.js is v18.20.4, the examples need 20 or newer" in done.stderr
+    assert "Node.js is v18.20.4, the examples need 26 or newer" in done.stderr
     assert not (tmp_path / "npm-was-called").exists()
 
 
