@@ -38,7 +38,7 @@ runs:
       id: python
       shell: bash
       run: |
-        if python3 -I -c 'import ensurepip, ssl, sys, venv; sys.exit(sys.version_info < (3, 11))' 2>/dev/null; then
+        if python3 -I -c 'import ensurepip, ssl, sys, venv; sys.exit(sys.version_info < (3, 15))' 2>/dev/null; then
           echo found=true >> "$GITHUB_OUTPUT"
         fi
     - name: Install uv, which provides a Python
@@ -57,7 +57,7 @@ runs:
         python=(python3)
         if [ -n "$SANDBOX_UV" ]; then
           export UV_PYTHON_INSTALL_DIR="$RUNNER_TEMP/redis-topologies-python"
-          python=("$SANDBOX_UV" run --no-project --no-config --python 3.13 --python-preference only-managed python)
+          python=("$SANDBOX_UV" run --no-project --no-config --python 3.15 --python-preference only-managed python)
         fi
         venv="$RUNNER_TEMP/redis-topologies"
         if [ ! -x "$venv/bin/redis-topologies" ]; then

@@ -75,7 +75,7 @@ def applies(item: pytest.Item) -> bool:
 
 
 @pytest.hookimpl(wrapper=True)
-def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> Generator[None, None, None]:
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> Generator[None]:
     """Mark live tests, and leave out what does not apply or belongs to the full run, unless that was asked for."""
     for item in items:
         if is_live(item):
@@ -127,7 +127,7 @@ def no_network_outside_live_tests(request: pytest.FixtureRequest, monkeypatch: p
 
 
 @pytest.fixture(autouse=True)
-def errors_keep_their_advice(monkeypatch: pytest.MonkeyPatch) -> Generator[None, None, None]:
+def errors_keep_their_advice(monkeypatch: pytest.MonkeyPatch) -> Generator[None]:
     """Fail a test in which the product makes an error whose text has a command that `--json` would not list."""
     create, dropped = ToolkitError.__init__, []
 

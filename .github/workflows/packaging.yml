@@ -9,14 +9,10 @@ jobs:
   install:
     runs-on: ubuntu-latest
     timeout-minutes: 15
-    strategy:
-      fail-fast: false
-      matrix:
-        python: ["3.11", "3.12", "3.13", "3.14", "3.15"]
     steps:
       - uses: actions/checkout@v6
       - uses: actions/setup-python@v6
-        with: {python-version: "${{ matrix.python }}"}
+        with: {python-version-file: .python-version}
       - run: .ci/try-package python
   wheels:
     runs-on: ubuntu-latest

@@ -17,7 +17,7 @@ import time
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, closing
 from pathlib import Path
-from typing import Annotated, Any, TypeVar
+from typing import Annotated, Any
 
 import anyio.to_thread
 import redis
@@ -30,8 +30,6 @@ from redis.exceptions import RedisClusterException
 from topologies.recipes.distributed_lock import FencedCounter, FencedLock, Lease, StaleToken
 from topologies.recipes.rate_limiter import FixedWindow
 from topologies.recipes.session_store import SessionStore
-
-T = TypeVar("T")
 
 PATIENCE_SECONDS = float(os.environ.get("PATIENCE_SECONDS", "2"))
 """How long a visitor waits for an answer. Enough for a switchover, far less than a failover takes."""
@@ -61,7 +59,7 @@ sessions = SessionStore(current_client, SESSION_SECONDS)
 limiter = FixedWindow(current_client, RATE_LIMIT, RATE_SECONDS)
 
 
-def retry(call: Callable[[], T]) -> T:
+def retry[T](call: Callable[[], T]) -> T:
     """The result of `call`, which is retried for as long as a visitor waits."""
     return patiently(call, PATIENCE_SECONDS)
 

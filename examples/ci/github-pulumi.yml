@@ -19,7 +19,7 @@ jobs:
       - uses: actions/checkout@v6
         with: {fetch-depth: 0}
       - uses: actions/setup-python@v6
-        with: {python-version: "3.13"}
+        with: {python-version: "3.15"}
       - uses: pulumi/actions@v7
       - uses: actions/cache@v5
         with:

@@ -1,7 +1,7 @@
 # Include from .gitlab-ci.yml, with check.sh next to your Pulumi program. GITLAB_TOKEN may write notes (scope api).
 # The runner must allow Docker-in-Docker, and share /certs/client with its services.
 redis-topology:
-  image: pulumi/pulumi-python
+  image: python:3.15
   services: ["docker:28-dind"]
   timeout: 30 minutes
   interruptible: true
@@ -23,8 +23,9 @@ redis-topology:
     paths: [.cache/images, .cache/pulumi/plugins]
     when: always
   before_script:
+    - command -v pulumi || curl --fail --silent --show-error --location https://get.pulumi.com | sh
     - python3 -m venv "$PROJECT/.venv"
-    - export PATH="$PWD/$PROJECT/.venv/bin:$PATH"
+    - export PATH="$PWD/$PROJECT/.venv/bin:$HOME/.pulumi/bin:$PATH"
     - pip install --quiet --requirement "$PROJECT/requirements.txt"
   script:
     - bash "$PROJECT/check.sh" "$PROJECT" "origin/$CI_MERGE_REQUEST_TARGET_BRANCH_NAME" $DRILLS

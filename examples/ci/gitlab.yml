@@ -1,7 +1,7 @@
 # Copy into .gitlab-ci.yml. Name your spec, and the drills that matter to you.
 # The runner must allow Docker-in-Docker, and share /certs/client with its services.
 redis-topology:
-  image: python:3.13
+  image: python:3.15
   services: ["docker:28-dind"]
   timeout: 20 minutes
   interruptible: true

@@ -6,14 +6,11 @@ import random
 import time
 from collections.abc import Callable
 from pathlib import Path
-from typing import TypeVar
 
 import redis
 from redis.backoff import NoBackoff
 from redis.exceptions import AuthorizationError, RedisClusterException
 from redis.retry import Retry
-
-T = TypeVar("T")
 
 connection = json.loads(Path(os.environ.get("CONNECTION", "connection.json")).read_text())
 # inside: in the stack's Docker network; host: on the machine where the nodes' ports are published
@@ -42,7 +39,7 @@ def reachable(host: str, port: int) -> tuple[str, int]:
     return outer, int(published)
 
 
-def patiently(call: Callable[[], T], seconds: float = timing["patience_seconds"]) -> T:
+def patiently[T](call: Callable[[], T], seconds: float = timing["patience_seconds"]) -> T:
     """Repeat `call` until it succeeds, by default for as long as a failover may take; then raise its last error.
 
     It may be executed twice, because the lost reply may have been a success.

@@ -5,13 +5,11 @@ Pure: records in, records out. Each raises ValueError when the history gives no 
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import TypeAlias, TypeVar
 
 from topologies.drills.events import Damage, Fault, FinalRead, Operation, Record, State
 from topologies.drills.judge.verdict import Verdict
 
-Records: TypeAlias = Sequence[Record]
-T = TypeVar("T", bound=Record)
+type Records = Sequence[Record]
 
 
 @dataclass(frozen=True)
@@ -120,6 +118,6 @@ def _replaced(history: Records, place: int, record: Record) -> list[Record]:
     return [*history[:place], record, *history[place + 1 :]]
 
 
-def _last_of(history: Records, kind: type[T]) -> list[tuple[int, T]]:
+def _last_of[T: Record](history: Records, kind: type[T]) -> list[tuple[int, T]]:
     """Records of one kind with their places, the last one first."""
     return [(place, record) for place, record in reversed(list(enumerate(history))) if isinstance(record, kind)]

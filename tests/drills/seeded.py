@@ -6,7 +6,7 @@ and only a drill finds out that it does not keep what its spec promises.
 
 from collections.abc import Iterable
 from dataclasses import dataclass
-from typing import Literal, TypeAlias
+from typing import Literal
 
 from topologies.stack.inventory import Topology
 
@@ -43,7 +43,7 @@ class Shell:
     script: str
 
 
-Step: TypeAlias = Setting | Command | Shell
+type Step = Setting | Command | Shell
 
 
 @dataclass(frozen=True)

@@ -4,8 +4,10 @@ import dataclasses
 import os
 import re
 import shlex
+import shutil
 import subprocess
 import sys
+import sysconfig
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -23,9 +25,9 @@ from topologies.drills.report.files import HISTORY
 IS_ROOT = os.geteuid() == 0
 NOBODY = {"umask": 0o077} | ({"user": "nobody", "group": "nogroup", "extra_groups": ["docker"]} if IS_ROOT else {})
 """Arguments of `subprocess.run` for a user who is not root: nobody, or the ordinary user who runs the tests."""
-PYTHON = "python3" if IS_ROOT else sys.executable
-"""Root's own Python may lie in a folder that only root can read."""
 SYSTEM_PATH = "/usr/local/bin:/usr/bin:/bin:/usr/sbin:/sbin"
+PYTHON = shutil.which(f"python{sysconfig.get_python_version()}", path=SYSTEM_PATH) or sys.executable
+"""The system's is preferred, because root's own Python may lie in a folder that only root can read."""
 WITHOUT_TIME_LIMITS = """
 objectives: {unavailable: {crash: any}, lost: {crash: any}, others_unavailable: any, two_primaries: any, redundancy: any}
 """
@@ -37,7 +39,7 @@ def give_to_user(folder: Path) -> None:
         subprocess.run(["chown", "-Rh", "nobody", folder], check=True)
 
 
-def new_user(installation: Path, *requirements: str, python: str = PYTHON) -> Program:
+def new_user(installation: Path, *requirements: str) -> Program:
     """A shell of that user after `pip install`. Pulumi is in the user's cache, not on PATH; no backend or passphrase is set."""
     home = installation / fresh_name("home")
     for folder in ("work", "bin", ".pulumi", ".cache/redis-topologies/pulumi-0"):
@@ -53,7 +55,7 @@ def new_user(installation: Path, *requirements: str, python: str = PYTHON) -> Pr
     # Pulumi takes the home folder from the passwd database, where the user `nobody` has none.
     env |= {"HOME": str(home), "PULUMI_HOME": f"{home}/.pulumi", "PATH": f"{home}/bin:{SYSTEM_PATH}"}
     user = Program(home / "work", "", env, NOBODY)
-    user.run(python, "-m", "venv", f"{home}/venv")
+    user.run(PYTHON, "-m", "venv", f"{home}/venv")
     user.run(f"{home}/venv/bin/pip", "install", "--quiet", "--no-compile", *requirements)
     (home / "bin" / "redis-topologies").symlink_to(home / "venv" / "bin" / "redis-topologies")  # as pipx does
     return user

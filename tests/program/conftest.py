@@ -1,4 +1,20 @@
+import asyncio
+from contextlib import closing
+
 import pytest
+
+
+@pytest.fixture(scope="session")
+def pulumi_loop():
+    """One for all tests, because Pulumi keeps its root resource between them."""
+    with closing(asyncio.new_event_loop()) as loop:
+        yield loop
+
+
+@pytest.fixture(autouse=True)
+def current_loop(pulumi_loop):
+    """`set_mocks` needs one, and neither it nor Python creates it."""
+    asyncio.set_event_loop(pulumi_loop)
 
 
 @pytest.fixture(autouse=True)

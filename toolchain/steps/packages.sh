@@ -21,15 +21,6 @@ need() {
 
 has() { command -v "$1"; }
 
-has_python() {
-    local name
-    [ ! -f "$REPO_ROOT/.venv/.complete" ] || return 0
-    for name in "${PYTHON:-}" python3 python3.14 python3.13 python3.12 python3.11; do
-        [ -n "$name" ] && command -v "$name" && "$name" -c 'import ensurepip, sys, venv; sys.exit(sys.version_info < (3, 11))' && return
-    done
-    return 1
-}
-
 # With an engine that runs already, or on another machine (DOCKER_HOST, a context), none has to be installed.
 has_engine() { [ -n "${DOCKER_HOST:-}" ] || command -v dockerd || within 10 docker version; }
 
@@ -39,7 +30,6 @@ client_package() { apt-cache show docker-cli 2>/dev/null | grep '^Package:' >/de
 find_missing() {
     missing=()
     if is_debian; then need ca-certificates test -s /etc/ssl/certs/ca-certificates.crt; fi
-    need "python3 python3-venv" has_python
     if [ "$PURPOSE" = lint ]; then
         need busybox has busybox # the node scripts are tested with it
         return

@@ -9,14 +9,14 @@ VENV="$REPO_ROOT/.venv"
 # Written last, with a hash of the locked packages: an incomplete or outdated environment has no such file, or another hash.
 STAMP="$VENV/.complete"
 
-# find_python: the first interpreter that is 3.11 or newer and can create virtual environments. Not that of .venv, which is first on
+# find_python: the first interpreter that is 3.15 or newer and can create virtual environments. Not that of .venv, which is first on
 # PATH after `source env.sh` and about to be removed.
 find_python() {
     local name path
-    for name in "${PYTHON:-}" python3 python3.14 python3.13 python3.12 python3.11; do
+    for name in "${PYTHON:-}" python3 python3.15; do
         while [ -n "$name" ] && read -r path; do
             case "$path" in "$VENV"/*) continue ;; esac
-            if "$path" -c 'import ensurepip, sys, venv; sys.exit(sys.version_info < (3, 11))' 2>/dev/null; then
+            if "$path" -c 'import ensurepip, sys, venv; sys.exit(sys.version_info < (3, 15))' 2>/dev/null; then
                 printf '%s\n' "$path"
                 return
             fi
@@ -80,8 +80,8 @@ main() {
         say "$(describe) with the locked packages in .venv"
         return
     fi
-    python="$(find_python)" || die "$EXIT_UNREACHABLE" "no Python 3.11 or newer with its venv module was found;" \
-        "install one (Debian: apt-get install python3 python3-venv) or name one: PYTHON=/path/to/python3 make setup"
+    python="$(find_python)" || die "$EXIT_UNREACHABLE" "no Python 3.15 or newer with its venv module was found;" \
+        "install one (with uv: uv python install 3.15) or name one: PYTHON=/path/to/python3 make setup"
     take_lock "python-$(printf '%s' "$REPO_ROOT" | "${SHA256[@]}" | cut -c1-16)" # every checkout has its own .venv
     is_complete || run_shown "installing locked packages into .venv" "$LOG_ROOT/python.log" bash "$0" work "$python" ||
         die "$EXIT_UNREACHABLE" "the packages of requirements.txt could not be installed (log $LOG_ROOT/python.log);" \

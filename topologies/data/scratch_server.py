@@ -14,7 +14,7 @@ import tarfile
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
-from typing import Any, TypeVar
+from typing import Any
 
 import docker
 import redis
@@ -56,8 +56,6 @@ from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.inventory import DEFAULT_DATABASES, TemporaryEngine
 from topologies.stack.runs import is_dead
 from topologies.util.waiting import Deadline
-
-T = TypeVar("T")
 
 KIND = "scratch server {}"
 SOURCE = "redis-topologies.scratch.source"
@@ -109,7 +107,7 @@ class ScratchServer:
         """A connection of its own; close it."""
         return ScratchConnection(self, self._password, seconds)
 
-    def ask_once(self, question: "Callable[[ScratchConnection], T]") -> "T":
+    def ask_once[T](self, question: "Callable[[ScratchConnection], T]") -> T:
         """The answer to `question` on a connection of its own."""
         with self.connect() as connection:
             return question(connection)

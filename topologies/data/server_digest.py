@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from topologies.data.digest import (
     HEX_DIGITS,
@@ -33,8 +33,6 @@ from topologies.data.short_strings import scan_steps
 from topologies.servers.replies import databases_with_keys, info_fields
 from topologies.servers.server_connection import Refused
 from topologies.spec.modules.known import READ_BY, READ_TYPES, VALUE_READERS, loaded_modules
-
-T = TypeVar("T")
 
 SCRIPT = VALUE_READERS + (Path(__file__).parent / "digest.lua").read_bytes()
 _SHA = hashlib.sha1(SCRIPT, usedforsecurity=False).hexdigest()
@@ -230,7 +228,7 @@ class DigestReader:
         self._select(number)
         return self._read_each_once(lambda: int(self._ask("DBSIZE")), self._scan)
 
-    def _read_each_once(self, size: Callable[[], int], read: Callable[[], tuple[T, int]]) -> T:
+    def _read_each_once[T](self, size: Callable[[], int], read: Callable[[], tuple[T, int]]) -> T:
         """What `read` returns, together with the number of elements that it found.
 
         SCAN and its like return every element at least once, and some twice when their table shrinks meanwhile. More elements

@@ -13,7 +13,7 @@ Operations are millions, so each is a short JSON array; everything else is a JSO
 import json
 from collections.abc import Mapping
 from types import UnionType
-from typing import Any, Literal, NamedTuple, TypeAlias, get_args, get_origin, get_type_hints
+from typing import Any, Literal, NamedTuple, get_args, get_origin, get_type_hints
 
 VERSION = 1
 CHUNK = 1000
@@ -247,7 +247,7 @@ class Damage(NamedTuple):
     torn: bool
 
 
-Marker: TypeAlias = (
+Marker = (
     Start
     | Client
     | Lane
@@ -267,7 +267,7 @@ Marker: TypeAlias = (
     | Note
     | End
 )
-Record: TypeAlias = Operation | Marker | Damage
+Record = Operation | Marker | Damage
 
 _MARKERS: dict[str, Any] = {
     "start": Start, "client": Client, "lane": Lane, "reserve": Reserve, "shed": Shed, "phase": Phase, "fault": Fault,

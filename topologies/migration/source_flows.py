@@ -7,7 +7,6 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from concurrent.futures import FIRST_EXCEPTION, ThreadPoolExecutor, wait
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
-from typing import TypeVar
 
 from topologies.data.copy.opaque_keys import opaque_keys, require_faithful_copies
 from topologies.data.copy.snapshot_requirements import server_fields
@@ -30,8 +29,6 @@ from topologies.servers.replies import data_memory_bytes
 from topologies.spec.modules import search
 from topologies.util.progress import Report
 from topologies.util.waiting import Deadline
-
-T = TypeVar("T")
 
 PATIENCE_SECONDS = 120.0
 """Timeout without progress, for example during a failover or a network outage."""
@@ -290,7 +287,7 @@ class Flows:
             )
         return comparison
 
-    def _each(self, do: Callable[[Flow], T], phase: str) -> list[T]:
+    def _each[T](self, do: Callable[[Flow], T], phase: str) -> list[T]:
         """Run a function on all flows in parallel, and report their progress."""
         stop = threading.Event()
         with ThreadPoolExecutor(len(self.flows), thread_name_prefix="flow") as pool:
@@ -304,7 +301,7 @@ class Flows:
             finally:
                 stop.set()
 
-    def _persistently(self, flow: Flow, do: Callable[[Flow], T], stop: threading.Event) -> T:
+    def _persistently[T](self, flow: Flow, do: Callable[[Flow], T], stop: threading.Event) -> T:
         """Run a function on a flow. If a server fails, reconnect and resume from the target's checkpoint."""
         patience, seen, said = Deadline("the servers of the migration", PATIENCE_SECONDS, RETRY_SECONDS), (0, 0), ""
         is_open = True

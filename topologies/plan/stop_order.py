@@ -2,7 +2,7 @@
 
 from collections import Counter
 from collections.abc import Collection, Sequence
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 
 class _Node(Protocol):
@@ -14,10 +14,7 @@ class _Node(Protocol):
     def is_sentinel(self) -> bool: ...
 
 
-Node = TypeVar("Node", bound=_Node)
-
-
-def stop_order(nodes: Sequence[Node], primaries: Collection[str], failed: Collection[str] = ()) -> tuple[Node, ...]:
+def stop_order[Node: _Node](nodes: Sequence[Node], primaries: Collection[str], failed: Collection[str] = ()) -> tuple[Node, ...]:
     """Sort nodes, the first to stop first. `primaries` and `failed` are names.
 
     1. Nodes that have failed, because stopping them costs nothing.

@@ -36,15 +36,15 @@ class MappedSentinel(Sentinel):
         login = client_options(user, access.credentials.password(user), timeouts, ca=access.inventory.ca)
         sentinels = [endpoint(node) for node in access.inventory.sentinels]
         asking = {**login, "decode_responses": True}
-        super().__init__(sentinels, sentinel_kwargs=asking, **{**login, **options})  # type: ignore[no-untyped-call]
+        super().__init__(sentinels, sentinel_kwargs=asking, **{**login, **options})
 
     def discover_master(self, service_name: str) -> tuple[str, int]:
-        address, port = super().discover_master(service_name)  # type: ignore[no-untyped-call]
+        address, port = super().discover_master(service_name)
         return mapped(self._inventory, address, port)
 
     def discover_slaves(self, service_name: str) -> list[tuple[str, int]]:
-        found = super().discover_slaves(service_name)  # type: ignore[no-untyped-call]
-        return [mapped(self._inventory, address, port) for address, port in found]
+        found = super().discover_slaves(service_name)
+        return [mapped(self._inventory, str(address), int(port)) for address, port in found]
 
 
 def application_client(

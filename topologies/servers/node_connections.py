@@ -9,7 +9,7 @@ import re
 from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from types import TracebackType
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 
 import redis
 
@@ -22,8 +22,6 @@ from topologies.servers.timeouts import DEFAULT_TIMEOUTS, Timeouts
 from topologies.servers.tls_handshake import ServedCertificate, certificate_on
 from topologies.spec.ports_and_subnets import DATA_PORT, SENTINEL_PORT, port_shift
 from topologies.stack.inventory import Access, Inventory, NodeEntry
-
-T = TypeVar("T")
 
 Command = Sequence[str | int]
 
@@ -204,7 +202,7 @@ class Fleet:
         self.links = {node.name: Link(access, node, user, timeouts) for node in self.nodes}
         self._pool = ThreadPoolExecutor(min(MOST_THREADS, max(1, len(self.nodes))), thread_name_prefix="node")
 
-    def each(
+    def each[T](
         self, question: Callable[[Link], T], nodes: Iterable[str] | None = None, seconds: float = 5.0
     ) -> dict[str, T | ToolkitError]:
         """Ask all nodes, or those named, at the same time; returns the answer or the error of each."""

@@ -7,7 +7,7 @@ import re
 import threading
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
-from typing import Any, Generic, Self, TypeVar
+from typing import Any, Self
 
 import redis
 from redis.exceptions import AskError, MovedError
@@ -15,7 +15,6 @@ from redis.exceptions import AskError, MovedError
 from topologies.errors import ExitCode, ToolkitError, Unreachable
 from topologies.remedies import Message, Part, advised, by_hand
 
-R = TypeVar("R")
 """The type of a connection's replies."""
 
 Word = str | bytes | int
@@ -54,14 +53,14 @@ def is_drop(error: Exception) -> bool:
     return bool(re.search("closed|reset|EOF|Broken pipe", str(error)))
 
 
-def worked(reply: R | Refused) -> R:
+def worked[R](reply: R | Refused) -> R:
     """Return a reply of `try_all`, or raise it if it is an error."""
     if isinstance(reply, Refused):
         raise reply
     return reply
 
 
-class ServerConnection(Generic[R]):
+class ServerConnection[R]:
     """It opens when it is first used, and again after a failure.
 
     `name` is for errors. `candidates` are results of `new_connection`, and the first one that connects is used.

@@ -164,5 +164,5 @@ def _value(kind: str, text: str) -> bool | int | float:
 
 
 def _has_anchor(node: yaml.ScalarNode) -> bool:
-    text, start = node.start_mark.buffer or "", node.start_mark.pointer
+    text, start = node.start_mark.buffer or "", node.start_mark.pointer or 0
     return text[start : start + 1] == "&"

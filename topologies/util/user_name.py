@@ -7,5 +7,5 @@ import os
 def user_name() -> str:
     try:
         return getpass.getuser()
-    except (KeyError, OSError):  # KeyError before Python 3.13
+    except OSError:
         return str(os.getuid())

@@ -5,13 +5,10 @@ Only the standard library is used, so it works in containers too. Unit tests rep
 
 import logging
 from collections.abc import Callable
-from typing import TypeVar
 
 from topologies.errors import CheckFailed
 from topologies.remedies import Advice, Message, advised, as_message
 from topologies.util import real_time as time
-
-T = TypeVar("T")
 
 POLL_SECONDS = 0.1
 
@@ -80,7 +77,7 @@ def wait_until(
     return deadline.elapsed
 
 
-def retry(
+def retry[T](
     what: str,
     attempt: Callable[[], T],
     seconds: float,

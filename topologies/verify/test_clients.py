@@ -58,7 +58,7 @@ def host_client(connection: dict[str, Any], topology: str) -> Any:
         nodes = [make(host, port) for host, port in part["startup_nodes"]]
         return RedisCluster(startup_nodes=nodes, address_remap=mapped, **login(connection))
     if topology == "sentinel":
-        found: Any = Sentinel(  # type: ignore[no-untyped-call]
+        found: Any = Sentinel(
             [tuple(where) for where in part["sentinels"]], sentinel_kwargs=login(connection), **login(connection)
         )
         host, port = mapped(found.discover_master(part["service"]))

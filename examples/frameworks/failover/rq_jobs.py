@@ -22,6 +22,7 @@ def multiply() -> None:
     raise TimeoutError(f"job {job.id} has no result")
 
 
-queue = Queue("shop", connection=primary())
-Process(target=work).start()
-measure(multiply)
+if __name__ == "__main__":  # the worker's process imports this file
+    queue = Queue("shop", connection=primary())
+    Process(target=work).start()
+    measure(multiply)

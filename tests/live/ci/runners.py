@@ -12,7 +12,6 @@ import platform
 import shutil
 import subprocess
 import sys
-import tarfile
 import threading
 import tomllib
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -24,7 +23,7 @@ import yaml
 
 from tests.live.ci_jobs import EXAMPLES, WITHOUT_TIME_LIMITS
 from tests.live.harness import ROOT, build_image, engine, fresh_name
-from tests.live.tools import conda_program
+from tests.live.tools import PYTHON_VERSION, add_python, conda_program, conda_python, pack_python
 from topologies.docker.engine.docker_client import address_of
 from topologies.docker.images import image_build
 from topologies.docker.images.image_recipes import BASE_REPOSITORY, Recipe
@@ -34,16 +33,15 @@ from topologies.security.certificate_authority import issue, new_authority
 
 ACT = "act=0.2.87"
 GITLAB_CI_LOCAL = "gitlab-ci-local@4.75.1"
-NODE = "nodejs=22"
 STAND_INS = Path(__file__).with_name("stand_ins")
 BARE_IMAGE = f"{BASE_REPOSITORY}:bookworm"
 """Debian 12 without Python."""
-JOB_PACKAGES = ("python3-venv", "python3-pip", "python-is-python3", "git", "rsync", "haproxy", "tzdata")
+JOB_PACKAGES = ("ca-certificates", "git", "rsync", "haproxy", "tzdata")
 JOB_SECONDS = 900
 """Only ends a job that hangs."""
 SHARED = "/shared"
 """Where jobs see the installation."""
-JOB_VARIABLES = {"PIP_NO_INDEX": "1", "PIP_FIND_LINKS": f"{SHARED}/wheels", "PIP_BREAK_SYSTEM_PACKAGES": "1", "PIP_COMPILE": "0"}
+JOB_VARIABLES = {"PIP_NO_INDEX": "1", "PIP_FIND_LINKS": f"{SHARED}/wheels", "PIP_COMPILE": "0"}
 
 
 @dataclass(frozen=True)
@@ -53,12 +51,12 @@ class Outcome:
 
 
 def job_image() -> str:
-    """Debian 12 with its own Python, as a hosted runner or the image `python` has one."""
-    image = f"redis-topologies/test-job:{_digest(JOB_PACKAGES)}"
+    """Debian 12 with Python, as a hosted runner or the image `python` has one."""
+    image = f"redis-topologies/test-job:{PYTHON_VERSION}-{_digest(JOB_PACKAGES)}"
     provide_image(engine(), BARE_IMAGE)
     if not inspect_image(engine(), image):
         built = image_build.build(engine(), Recipe("test-job", "bookworm", JOB_PACKAGES), BARE_IMAGE)
-        engine().api.tag(built, *image.split(":"))
+        add_python(built, image)
     return image
 
 
@@ -75,16 +73,14 @@ def provide_packages(installation: Path) -> None:
 
 
 def _wheels() -> Path:
-    """A folder in the cache with the package's dependencies, for the Pythons of the jobs."""
+    """A folder in the cache with the package's dependencies."""
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())
     wanted = [*project["project"]["dependencies"], *project["build-system"]["requires"]]
-    wanted.append("async-timeout")  # redis-py needs it on Debian's Python 3.11.2, and pip goes by the Python that it runs on
-    folder = cache_folder() / "test-tools" / f"wheels-{_digest(wanted)}"
+    folder = cache_folder() / "test-tools" / f"wheels-{PYTHON_VERSION}-{_digest(wanted)}"
     with _once(folder) as is_missing:
         if is_missing:
-            for python in ("3.11", "3.13"):
-                download = ["download", "--quiet", "--only-binary=:all:", f"--python-version={python}", f"--dest={folder}"]
-                subprocess.run([sys.executable, "-m", "pip", *download, *wanted], check=True)
+            download = ["download", "--quiet", "--only-binary=:all:", f"--dest={folder}"]
+            subprocess.run([sys.executable, "-m", "pip", *download, *wanted], check=True)
     return folder
 
 
@@ -105,18 +101,16 @@ def _digest(names: Sequence[str]) -> str:
 def provide_uv(installation: Path) -> dict[str, str]:
     """Add uv, and conda-forge's Python in place of the build that uv downloads. Returns the variables that lead uv there."""
     shutil.copy(conda_program("uv", "uv"), installation / "uv")
-    prefix = conda_program("python=3.13", "python3.13").parents[1]
-    with tarfile.open(installation / "python.tar.gz", "w:gz", compresslevel=0) as archive:
-        for folder in ("bin", "lib"):
-            archive.add(prefix / folder, f"python/{folder}")
+    pack_python(installation / "python.tar.gz")
+    major, minor, patch = map(int, subprocess.check_output([conda_python(), "--version"], text=True).split()[1].split("."))
     build = {
         "name": "cpython",
         "arch": {"family": platform.machine(), "variant": None},
         "os": "linux",
         "libc": "gnu",
-        "major": 3,
-        "minor": 13,
-        "patch": int(subprocess.check_output([prefix / "bin/python3.13", "--version"], text=True).rpartition(".")[2]),
+        "major": major,
+        "minor": minor,
+        "patch": patch,
         "url": f"file://{SHARED}/python.tar.gz",
     }
     (installation / "pythons.json").write_text(json.dumps({"python": build}))
@@ -182,10 +176,9 @@ def run_gitlab(installation: Path, folder: Path, variables: Mapping[str, str] | 
             for name, text in (("ca.pem", authority.certificates), ("cert.pem", both), ("key.pem", both), ("ready", "")):
                 (certificates / name).write_text(text)
 
-    node = conda_program(NODE, "node")
-    path = os.pathsep.join([str(node.parent), str(conda_program("rsync", "rsync").parent), os.environ["PATH"]])
+    path = os.pathsep.join([str(conda_program("rsync", "rsync").parent), os.environ["PATH"]])
     prefix = cache_folder() / "test-tools" / GITLAB_CI_LOCAL
-    install = [node.with_name("npm"), "install", f"--prefix={prefix}", "--ignore-scripts", "--no-audit"]
+    install = ["npm", "install", f"--prefix={prefix}", "--ignore-scripts", "--no-audit"]
     with _once(prefix) as is_missing:
         if is_missing:
             subprocess.run([*install, GITLAB_CI_LOCAL], env={**os.environ, "PATH": path}, check=True)

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from tests.live.harness import ROOT, build_image, engine, fresh_name
-from tests.live.new_user import give_to_user, new_user, wheel_of
+from tests.live.new_user import PYTHON, give_to_user, new_user, wheel_of
 from tests.live.programs import IMAGE, Program, own_backend, remove_components, removed_at_the_end
 from tests.waiting import wait_until
 
@@ -56,7 +56,7 @@ def test_twelve_lines_make_a_cluster_and_an_application_that_uses_it(installatio
     stack = f"shop-{program.stack}-cache"
 
     assert len([line for line in guide["python"].splitlines() if line]) <= 12
-    program.run("python3", "-m", "venv", ".venv")
+    program.run(PYTHON, "-m", "venv", ".venv")
     program.run("pip", "install", "--quiet", *map(str, installation.glob("*.whl")))
     program.init()
     with removed_at_the_end([program], stack):

@@ -1,4 +1,4 @@
-"""The tutorial works from a git URL, beside Celery, with the oldest packages that pyproject.toml allows; and on a new Python."""
+"""The tutorial works from a git URL, beside Celery, with the oldest packages that pyproject.toml allows."""
 
 import subprocess
 import tomllib
@@ -6,12 +6,9 @@ import tomllib
 import pytest
 
 from tests.live.harness import ROOT
-from tests.live.new_user import follow_tutorial, give_to_user, new_user, wheel_of
-from tests.live.tools import conda_program
+from tests.live.new_user import follow_tutorial, give_to_user, new_user
 
 pytestmark = pytest.mark.full
-
-NEWEST_PYTHON = "3.15"
 
 
 def test_from_a_git_url_with_the_lowest_versions_beside_celery(installation):
@@ -25,9 +22,3 @@ def test_from_a_git_url_with_the_lowest_versions_beside_celery(installation):
         subprocess.run(["git", *command.split()], cwd=clone, check=True, stdout=subprocess.DEVNULL)
     give_to_user(clone)  # git refuses the repositories of others
     follow_tutorial(new_user(installation, f"git+{clone.as_uri()}", "celery[redis]==5.5.3", *lowest))
-
-
-@pytest.mark.release
-def test_on_the_newest_python(installation):
-    python = conda_program(f"python={NEWEST_PYTHON}", f"python{NEWEST_PYTHON}", installation)
-    follow_tutorial(new_user(installation, wheel_of(installation), python=str(python)))

@@ -19,6 +19,7 @@ import yaml
 
 from tests.live.harness import ROOT, build_image, engine, fresh_name
 from tests.live.programs import IMAGE, Program
+from tests.live.tools import add_python
 
 pytestmark = pytest.mark.live
 
@@ -48,9 +49,7 @@ FROM {IMAGE}
 USER root
 ENTRYPOINT []
 RUN echo "deb http://deb.debian.org/debian trixie main" > /etc/apt/sources.list && apt-get -q update \\
-    && apt-get -qy install --no-install-recommends \\
-        ca-certificates curl docker-cli git python-is-python3 python3-pip python3-venv \\
-    && rm /usr/lib/python3*/EXTERNALLY-MANAGED
+    && apt-get -qy install --no-install-recommends ca-certificates curl docker-cli git
 COPY {AUTHORITIES.name} {AUTHORITIES}
 COPY gh /usr/local/bin/
 ENV PIP_CERT={AUTHORITIES}
@@ -103,6 +102,7 @@ def runner(installation: Path, tmp_path: Path) -> Runner:
         (folder / name).write_text(text)
         (folder / name).chmod(0o755)
     subprocess.run(["docker", "build", "--quiet", "--network", "host", "--tag", RUNNER, str(folder)], check=True, timeout=SECONDS)
+    add_python(RUNNER, RUNNER)
     return Runner(installation)
 
 

@@ -110,7 +110,7 @@ def test_a_history_cut_anywhere_gives_a_prefix_and_at_most_one_torn_line(cut: in
         (b"7\n", "neither an operation nor a record"),
         (b"\xff\xfe\n", "codec"),
         (b"\n", "Expecting value"),
-        (b"[" * 100_000 + b"\n", "recursion"),
+        (b"[" * 100_000 + b"\n", "while decoding a JSON array"),
     ],
 )
 def test_a_damaged_line_is_named_with_its_reason_and_does_not_stop_the_reader(line: bytes, reason: str) -> None:

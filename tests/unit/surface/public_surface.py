@@ -220,8 +220,8 @@ def json_keys(path: str, data: Any) -> Iterator[str]:
     if data is not None:
         yield f"{path} is {_json_type(data)}"
     if isinstance(data, dict):
-        for key, value in data.items():
-            name = "*" if path.endswith(".figures") or re.fullmatch(r"(node-)?[\d-]+", key) else key
+        for field, value in data.items():
+            name = "*" if path.endswith(".figures") or re.fullmatch(r"(node-)?[\d-]+", field) else field
             yield f"{path}.{name}"
             if name in KEYED_BY_DATA and isinstance(value, dict):
                 yield from _data_map(f"{path}.{name}", value)

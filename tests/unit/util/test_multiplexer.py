@@ -4,7 +4,6 @@ import asyncio
 import os
 import socket
 import sys
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from functools import partial
 
@@ -13,12 +12,6 @@ import pytest
 from topologies.util import multiplexer
 
 HANG_SECONDS = 60
-
-
-def run(coroutine):
-    """`asyncio.run` would leave this thread without an event loop, which Pulumi needs in later tests."""
-    with ThreadPoolExecutor(1) as pool:
-        pool.submit(asyncio.run, coroutine).result()
 
 
 @asynccontextmanager
@@ -70,7 +63,7 @@ def test_each_connection_gets_its_own_bytes_also_after_closing_its_half(connecti
         async with tunnel_to(echo) as connect:
             assert await asyncio.gather(*(exchange(connect, data) for data in sent)) == sent
 
-    run(main())
+    asyncio.run(main())
 
 
 def test_a_client_that_does_not_read_stops_its_sender_and_no_other_connection():
@@ -83,7 +76,7 @@ def test_a_client_that_does_not_read_stops_its_sender_and_no_other_connection():
             assert stuck.transport.get_write_buffer_size() > 0
             stuck.transport.abort()
 
-    run(main())
+    asyncio.run(main())
 
 
 def test_the_last_words_of_a_server_arrive():
@@ -95,7 +88,7 @@ def test_the_last_words_of_a_server_arrive():
         async with tunnel_to(refuse) as connect:
             assert (await exchange(connect, b"")).startswith(b"-ERR")
 
-    run(main())
+    asyncio.run(main())
 
 
 def test_a_connection_to_a_closed_port_ends():
@@ -103,4 +96,4 @@ def test_a_connection_to_a_closed_port_ends():
         async with tunnel_to(None) as connect:
             assert await exchange(connect, b"") == b""
 
-    run(main())
+    asyncio.run(main())

@@ -8,7 +8,7 @@ Both sides run the same release, so the format may change freely.
 import json
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import IO, Any, ClassVar, Generic, Literal, TypeVar, get_args
+from typing import IO, Any, ClassVar, Literal, get_args
 
 from pydantic import BaseModel, ConfigDict, Field, TypeAdapter
 
@@ -17,8 +17,6 @@ from topologies.backup.repository.catalogue import shard_file
 from topologies.backup.repository.manifest import Manifest, ShardRecord
 from topologies.spec.fields.backup import BackupSettings
 from topologies.stack.inventory import Inventory
-
-R = TypeVar("R")
 
 GO_ON = b"go on\n"
 """The caller's answer to `Prepared`."""
@@ -43,7 +41,7 @@ class JobSetup(BaseModel):
         return self.inventory.users.get("data", {}) if self.inventory else {}
 
 
-class Request(Generic[R]):
+class Request[R]:
     """A request to a job; `R` is its result type. `main.HANDLERS` maps each request to its function."""
 
     is_background: ClassVar[bool] = False
@@ -378,7 +376,7 @@ def encode(value: Request[Any] | Message) -> bytes:
     return json.dumps([type(value).__name__, TypeAdapter(type(value)).dump_python(value, mode="json")]).encode() + b"\n"
 
 
-def decode(line: bytes, base: type[R]) -> R:
+def decode[R](line: bytes, base: type[R]) -> R:
     """The `Request` or `Message` in a line. Raises ValueError for any other line."""
     match json.loads(line):
         case [str(name), fields] if kind := {kind.__name__: kind for kind in base.__subclasses__()}.get(name):

@@ -12,7 +12,7 @@ import subprocess
 import threading
 from collections.abc import Callable, Iterator
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from pydantic import TypeAdapter
 
@@ -68,7 +68,6 @@ from topologies.spec.host_names import LOCAL_HOST
 from topologies.util.byte_sizes import format_bytes
 from topologies.util.progress import Report
 
-T = TypeVar("T")
 log = logging.getLogger(__name__)
 
 JOB = "topologies.backup.job.main"
@@ -140,7 +139,7 @@ class JobContainer:
         raise Unreachable(_explain(refusal))
 
 
-def run_job(
+def run_job[T](
     backups: StackBackups,
     request: Request[T],
     report: Report = lambda _: None,
@@ -244,7 +243,7 @@ def _converse(process: "subprocess.Popen[bytes]", lines: bytes, handle: Callable
     )
 
 
-def _limited(process: "subprocess.Popen[bytes]", talk: Callable[[], T]) -> T:
+def _limited[T](process: "subprocess.Popen[bytes]", talk: Callable[[], T]) -> T:
     """Call `talk`, and kill the process if that blocks for SILENCE_SECONDS."""
     end = threading.Timer(SILENCE_SECONDS, process.kill)
     end.daemon = True

@@ -13,7 +13,6 @@ import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
-from typing import TypeVar
 
 from topologies.backup.docker_objects import FOREIGN_FILE_CAPABILITIES
 from topologies.backup.job.protocol import GO_ON, Chunk, Done, Exchange, Failed, Heartbeat, Message, Prepared, Swapped, encode
@@ -29,8 +28,6 @@ from topologies.errors import ToolkitError, Unreachable
 from topologies.plan.nodes import CLIENT_IMAGE
 from topologies.remedies import Remedy
 from topologies.stack.inventory import Inventory
-
-M = TypeVar("M", bound=Message)
 
 PURPOSE = "restore receiver"
 END_SECONDS = 20.0
@@ -139,7 +136,7 @@ class _Receiver:
         if self._failure:
             raise self._failure
 
-    def expect(self, kind: type[M]) -> M:
+    def expect[M: Message](self, kind: type[M]) -> M:
         answer = self._answers.get()
         if isinstance(answer, ToolkitError):
             raise answer

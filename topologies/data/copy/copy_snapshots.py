@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from functools import partial, reduce
 from itertools import combinations
 from operator import add
-from typing import Any, TypeVar
+from typing import Any
 
 from topologies.data.copy.module_state import copy_search, read_search, require_search_fits
 from topologies.data.copy.opaque_keys import require_faithful_copies
@@ -61,9 +61,6 @@ local step = redis.call('SCAN', ARGV[1], 'COUNT', 2000)
 for _, key in ipairs(step[2]) do redis.call('UNLINK', key) end
 return step[1]
 """
-
-S = TypeVar("S")
-T = TypeVar("T")
 
 
 def ignore(*_: object) -> None:
@@ -320,7 +317,7 @@ def _copy_module_state(access: Access, shards: TargetShards, definitions: Sequen
         return [*notes, *unchecked(loaded_modules(targets[shards.primaries[0]].ask))]
 
 
-def _ask_targets(access: Access, shards: TargetShards, question: Callable[[TargetConnection], T]) -> dict[str, T]:
+def _ask_targets[T](access: Access, shards: TargetShards, question: Callable[[TargetConnection], T]) -> dict[str, T]:
     with _connected(access, shards) as targets:
         return {name: question(target) for name, target in targets.items()}
 
@@ -388,7 +385,7 @@ def _await_replicas(access: Access) -> None:
 # ---- side by side -----------------------------------------------------------------------------------------------------------
 
 
-def _each(items: Sequence[S], do: Callable[[S, CopyProgress], T], watch: CopyProgress = ignore) -> list[T]:
+def _each[S, T](items: Sequence[S], do: Callable[[S, CopyProgress], T], watch: CopyProgress = ignore) -> list[T]:
     """Do something with several items at the same time; the first failure ends the others at their next step."""
     stop, lock = threading.Event(), threading.Lock()
 

@@ -58,7 +58,7 @@ def _copy_entries(session: BinaryConnection, write: Write, key: bytes, count: in
     position, done = b"-", 0
     while found := session.ask("XRANGE", key, position, "+", "COUNT", count):
         upto = bisect_right(deleted, _order(found[-1][0]), key=_order) if len(found) == count else len(deleted)
-        entries = [*found, *([one, [b"", b""]] for one in deleted[done:upto])]
+        entries: list[Any] = [*found, *([one, [b"", b""]] for one in deleted[done:upto])]
         write(*(("XADD", key, name, *words) for name, words in sorted(entries, key=lambda one: _order(one[0]))))
         position, done = b"(" + found[-1][0], upto
     for start in range(done, len(deleted), PENDING_AT_ONCE):

@@ -3,7 +3,6 @@
 import ast
 import importlib.util
 import io
-import threading
 import zipfile
 from collections.abc import Iterable, Iterator
 from functools import cache
@@ -15,7 +14,6 @@ from topologies.paths import PACKAGE, PROJECT_FOLDER
 NOT_IN_CONTAINERS = ("topologies.provision", "topologies.providers")
 """They need pulumi, which the client image does not have."""
 DATA_FILES = (".lua",)
-_PARSER = threading.Lock()
 LIBRARY_FILES = (".py", ".lua")
 ZIP_TIME = (1980, 1, 1, 0, 0, 0)
 """A constant, so that the same code gives the same bytes in every checkout."""
@@ -55,14 +53,8 @@ def pack(entry: str, libraries: Iterable[str] = ()) -> bytes:
     return buffer.getvalue()
 
 
-def _needed_files(entry: str) -> tuple[Path, ...]:
-    """One thread at a time: in Python 3.11 parsers in several threads disturb each other ("recursion depth mismatch")."""
-    with _PARSER:
-        return _find_needed_files(entry)
-
-
 @cache
-def _find_needed_files(entry: str) -> tuple[Path, ...]:
+def _needed_files(entry: str) -> tuple[Path, ...]:
     found: set[Path] = set()
     pending = [entry]
     while pending:

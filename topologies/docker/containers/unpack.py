@@ -1,6 +1,6 @@
 """Unpacks a tar archive from a container into a folder of this machine.
 
-The safe way of the standard library, its extraction filter, is missing before Python 3.11.4, and Debian 12 has 3.11.2.
+Unlike the extraction filters of the standard library, it creates no links.
 """
 
 import os

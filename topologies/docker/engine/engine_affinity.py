@@ -14,7 +14,6 @@ from contextlib import closing
 from dataclasses import asdict
 from functools import cache, partial
 from pathlib import Path
-from typing import TypeVar
 
 from topologies.docker.engine.docker_client import connect
 from topologies.docker.engine.docker_context import (
@@ -33,12 +32,11 @@ from topologies.stack.stack_config import PROJECT
 from topologies.util.drafts import draft_of
 
 ANSWER_SECONDS = 15
-S = TypeVar("S", bound=Stack)
 
 log = logging.getLogger(__name__)
 
 
-def on_its_engine(stack: S) -> S:
+def on_its_engine[S: Stack](stack: S) -> S:
     """Switch this process to the stack's engine, with a note if the user has selected another. Raises Unreachable.
 
     The stack's nodes can then be reached from here, or a note says why not: some commands need no node.

@@ -3,7 +3,6 @@
 import os
 import re
 from collections.abc import Callable
-from typing import TypeVar
 
 from topologies.docker.engine.docker_client import address_of
 from topologies.docker.engine.docker_context import configured_proxies
@@ -11,8 +10,6 @@ from topologies.docker.engine.http_proxy import has_proxy
 from topologies.errors import Unreachable
 from topologies.util.progress import Report
 from topologies.util.waiting import Deadline
-
-T = TypeVar("T")
 
 RETRY_SECONDS, PAUSE_SECONDS = 20, 5
 TEMPORARY = re.compile(
@@ -44,7 +41,7 @@ def carry_over(image: str, is_built: bool) -> str:
     )
 
 
-def with_retries(attempt: Callable[[], T], report: Report) -> T:
+def with_retries[T](attempt: Callable[[], T], report: Report) -> T:
     """Retry `attempt` on a temporary Unreachable. The retry period starts at the first failure, so a slow one is retried too."""
     deadline = None
     while True:

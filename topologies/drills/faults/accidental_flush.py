@@ -2,7 +2,7 @@
 
 import time
 from collections.abc import Callable, Mapping
-from typing import Any, TypeVar
+from typing import Any
 
 from topologies.drills.faults.data_loss import run_script
 from topologies.drills.faults.fault import Declaration, Fault, Traits, wait_for
@@ -16,7 +16,6 @@ from topologies.stack.stack import origin_of
 
 ARCHIVE_SECONDS = 180.0
 """Longest wait for the archive to reach a second. It stores less often on a busy machine."""
-T = TypeVar("T")
 
 
 class Flush(Fault):
@@ -74,7 +73,7 @@ class Flush(Fault):
 
         return list(self._ask_all(second).values())
 
-    def _ask_all(self, question: Callable[[Link], T]) -> dict[str, T]:
+    def _ask_all[T](self, question: Callable[[Link], T]) -> dict[str, T]:
         with Fleet(self.access, self.targets) as fleet:
             answers = fleet.each(question)
         failures = [advised(f"{name}: ", answer) for name, answer in answers.items() if isinstance(answer, ToolkitError)]

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from secrets import token_hex
-from typing import Any, TypeVar
+from typing import Any
 
 from docker.errors import APIError, NotFound
 from docker.models.containers import Container
@@ -15,8 +15,6 @@ from topologies.docker.engine.stack_engines import StackEngines
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.remedies import Remedy
 from topologies.stack.inventory import Inventory, NodeEntry
-
-T = TypeVar("T")
 
 PURPOSE = "drill"
 """Label of everything that a drill creates for itself."""
@@ -70,7 +68,7 @@ class StackContainers:
             raise FaultFailed(f"a step in {node.container} failed: {text or f'status {code}'}")
         return text
 
-    def each(self, nodes: Sequence[NodeEntry], job: Callable[[NodeEntry], T]) -> list[T]:
+    def each[T](self, nodes: Sequence[NodeEntry], job: Callable[[NodeEntry], T]) -> list[T]:
         """Run `job` for all nodes at the same time; the first error is raised after all have ended."""
         if len(nodes) == 1:
             return [job(nodes[0])]

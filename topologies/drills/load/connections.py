@@ -70,7 +70,7 @@ class _MappedSentinel(Sentinel):
     settings: ClientSettings
 
     def discover_master(self, service_name: str) -> tuple[str, int]:
-        host, port = super().discover_master(service_name)  # type: ignore[no-untyped-call]
+        host, port = super().discover_master(service_name)
         return reachable_address(self.settings, host, port)
 
 
@@ -103,7 +103,7 @@ def connect(settings: ClientSettings, **options: Any) -> Client:
         except RedisClusterException as error:
             raise as_connection_error(error) or error from None
     if settings.discovery == "sentinel":
-        sentinel: Any = _MappedSentinel(  # type: ignore[no-untyped-call]
+        sentinel: Any = _MappedSentinel(
             list(settings.sentinels), sentinel_kwargs=_sentinel_options(settings), **_options(settings)
         )
         sentinel.settings = settings
@@ -174,7 +174,7 @@ def connect_application(settings: ClientSettings, **options: Any) -> Client:
     """
     if settings.discovery != "direct":
         return connect(settings, **options)
-    nodes: Any = _PrimaryByRole([])  # type: ignore[no-untyped-call]
+    nodes: Any = _PrimaryByRole([])
     nodes.settings = settings
     return nodes.master_for("primary", **{**_options(settings), **options})
 

@@ -4,7 +4,7 @@ import json
 from collections.abc import Iterable, Iterator
 from functools import cache
 from pathlib import Path
-from typing import NamedTuple, Protocol, TypeVar
+from typing import NamedTuple, Protocol
 
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
@@ -39,9 +39,6 @@ class _Judged(Protocol):
     def verdict(self) -> Verdict: ...
 
 
-J = TypeVar("J", bound=_Judged)
-
-
 class Tile(NamedTuple):
     """A figure in large type. `share` of its limit is drawn as a bar; None without a limit."""
 
@@ -53,7 +50,7 @@ class Tile(NamedTuple):
     note: str
 
 
-def worst_first(judged: Iterable[J]) -> list[J]:
+def worst_first[J: _Judged](judged: Iterable[J]) -> list[J]:
     return sorted(judged, key=lambda one: _ORDER[one.verdict])
 
 

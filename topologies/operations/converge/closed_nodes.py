@@ -9,7 +9,7 @@ import logging
 from collections.abc import Callable, Collection, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from docker.errors import DockerException
 
@@ -26,8 +26,6 @@ from topologies.servers.declared_users import user_changes, users_for
 from topologies.servers.node_connections import IDENTITY_PARAMETER, Command, Fleet, Link, title_of
 from topologies.stack.inventory import Access, Inventory, NodeEntry
 from topologies.util.progress import Report
-
-T = TypeVar("T")
 
 PURPOSE = "volume-closer"
 ANSWER_SECONDS = 30.0
@@ -231,7 +229,7 @@ def _marking(link: Link, access: Access, backup: str | None) -> list[Command]:
     return [*(("CONFIG", "SET", name, value) for name, value in settings.items()), *users]
 
 
-def _on_each(fleet: Fleet, do: Callable[[Link], T], backup: str | None) -> dict[str, T]:
+def _on_each[T](fleet: Fleet, do: Callable[[Link], T], backup: str | None) -> dict[str, T]:
     """Do a part of closing or opening on all nodes; raises CheckFailed when one fails."""
     found = {}
     for name, answer in fleet.each(do, seconds=ANSWER_SECONDS).items():

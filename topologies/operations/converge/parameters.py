@@ -6,7 +6,6 @@ is needed, because a server reads the declared file at its next start.
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
-from typing import TypeVar
 
 from topologies.errors import CheckFailed, ToolkitError
 from topologies.health.observing.observation import Observation
@@ -20,8 +19,6 @@ from topologies.servers.server_connection import Refused
 from topologies.stack.inventory import Access, Inventory, NodeEntry, database_limit
 from topologies.util.byte_sizes import format_bytes
 from topologies.util.progress import Report
-
-T = TypeVar("T")
 
 SAVE = "save"
 IMMUTABLE = "immutable"
@@ -104,7 +101,7 @@ def apply_parameters(fleet: Fleet, inventory: Inventory, only: str | None = None
     return {name: Applied(tuple(done[name].replaced), done[name].waiting) if name in done else Applied() for name in names}
 
 
-def _results(outcomes: Mapping[str, T | ToolkitError]) -> dict[str, T]:
+def _results[T](outcomes: Mapping[str, T | ToolkitError]) -> dict[str, T]:
     """Return all outcomes, or raise the first error among them."""
     results = {}
     for name, outcome in outcomes.items():

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Collection
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
-from typing import Any, TypeVar
+from typing import Any
 
 from topologies.health.observing.parameters import REQUEST_LIMITS
 from topologies.health.observing.slots import ClusterSlots
@@ -13,8 +13,6 @@ from topologies.servers.key_connection import KeyLink
 from topologies.servers.node_connections import MOST_THREADS
 from topologies.servers.slot_keys import LargeKey, Size, estimate_sizes, large_keys_of
 from topologies.stack.inventory import Access
-
-T = TypeVar("T")
 
 
 def slot_sizes(access: Access, cluster: ClusterSlots, slots: Collection[int]) -> dict[int, Size]:
@@ -53,7 +51,7 @@ def memory_headroom(cluster: ClusterSlots) -> dict[str, Headroom]:
     }
 
 
-def _ask_owners(
+def _ask_owners[T](
     access: Access, cluster: ClusterSlots, slots: Collection[int], question: Callable[[KeyLink, list[int]], T]
 ) -> list[T]:
     """Ask each primary that owns some of the slots about these, all at the same time."""
