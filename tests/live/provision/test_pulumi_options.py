@@ -37,7 +37,7 @@ SHAPE_THE_OUTPUT = {
     "--color", "--debug", "--emoji", "--fully-qualify-stack-names", "--help", "--import-file", "--json", "--logflow",
     "--logtostderr", "--message", "--neo", "--non-interactive", "--show-config", "--show-full-output",
     "--show-policy-remediations", "--show-reads", "--show-replacement-steps", "--show-sames", "--show-secrets",
-    "--suppress-outputs", "--suppress-permalink", "--suppress-progress", "--urns", "--verbose",
+    "--suppress-outputs", "--suppress-permalink", "--suppress-progress", "--urns", "--verbose", "--show-policy-exceptions",
 }  # fmt: skip
 CONCERN_PULUMI_ALONE = {
     "--attach-debugger", "--config", "--config-file", "--config-path", "--disable-integrity-checking", "--import-pending-creates",
