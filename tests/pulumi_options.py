@@ -5,7 +5,7 @@ SET_AT_ONCE = {
     "depends_on": "[other]",
     "providers": "[pulumi_docker.Provider('mine')]",
     "aliases": "[Alias(name='former')]",
-    "deleted_with": "other",
+    "deleted_with": "pulumi.ComponentResource('shop:index:Machine', 'machine')",
     "hooks": "pulumi.ResourceHookBinding(after_update=[lambda args: None])",
     "delete_before_replace": "True",
     "ignore_changes": "['labels', 'memory']",

@@ -128,6 +128,20 @@ def test_options_are_set_survive_a_change_and_are_taken_away(shop):
     assert [node.id for node in nodes(shop)] == before
 
 
+def test_replacing_the_resource_of_deleted_with_leaves_the_stack_as_it_is(shop):
+    """Pulumi assumes that the stack went with that resource, and tries to create it again."""
+    before, code = shop.objects(), program(teams(shop)[0], "deleted_with=other")
+    shop.update(code).ok()
+    replacing = code.replace("replacement_trigger=TEAM", "replacement_trigger='replaced'")
+    shop.update(replacing).failed().says("already exists")
+    shop.command("recover").ok()
+    shop.update(replacing).ok()
+    shop.update(replacing.replace("deleted_with=other", "")).ok()
+    shop.update(program(teams(shop)[0])).ok()
+    assert shop.objects() == before
+    assert_settled(shop)
+
+
 def test_retain_on_delete_is_refused_before_the_first_change(shop):
     team, before = teams(shop)[0], shop.objects()
     shop.write(program("retained", "retain_on_delete=True"))
