@@ -71,7 +71,7 @@ class TransformChain:
         except Exception as error:  # gRPC's, which does not tell our rejection from other failures
             if self._trials[name] is None:
                 raise InvalidInput(f"a transform of the program fails on {name}: {_details(error)}") from None
-        return _revealed(self._trials.pop(name) or {})
+        return await _revealed(self._trials.pop(name) or {})
 
     async def _last_transform(self, args: pulumi.ResourceTransformArgs) -> pulumi.ResourceTransformResult | None:
         if args.type_ != CONTAINER_TYPE or args.opts.parent is None:
@@ -87,7 +87,7 @@ class TransformChain:
 
 async def as_engine_inputs(inputs: Mapping[str, Any]) -> dict[str, Any]:
     """The arguments of a `docker.Container` as plain data, with the names that the engine uses."""
-    return _revealed(rpc.deserialize_properties(await _serialized(inputs)))
+    return await _revealed(rpc.deserialize_properties(await _serialized(inputs)))
 
 
 async def _serialized(inputs: Mapping[str, Any]) -> Any:
@@ -98,8 +98,20 @@ def _with_unset(inputs: Mapping[str, Any]) -> dict[str, Any]:
     return {**dict.fromkeys(all_inputs(docker.ContainerArgs)), **inputs}
 
 
-def _revealed(inputs: Mapping[str, Any]) -> dict[str, Any]:
-    return {name: rpc.unwrap_rpc_secret(value) for name, value in inputs.items()}
+async def _revealed(inputs: Mapping[str, Any]) -> dict[str, Any]:
+    return {name: await _plain(value) for name, value in inputs.items()}
+
+
+async def _plain(value: Any) -> Any:
+    """The engine sends a secret wrapped or as an Output, at any depth. An Output that is still unknown stays as it is."""
+    value = rpc.unwrap_rpc_secret(value)
+    if isinstance(value, pulumi.Output) and await value.is_known():
+        return await _plain(await value.future())
+    if isinstance(value, Mapping):
+        return await _revealed(value)
+    if isinstance(value, list):
+        return [await _plain(entry) for entry in value]
+    return value
 
 
 def _details(error: Exception) -> str:
