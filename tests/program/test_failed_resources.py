@@ -19,13 +19,17 @@ def ignore_unread_outputs(loop, context):
         loop.default_exception_handler(context)
 
 
-def update(monkeypatch, failing):
+def update(monkeypatch, failing, skipped=False):
     """Update a running stack with one `failing` resource. Returns what was registered, and the connection."""
     answer, recorder, plan = MockMonitor.RegisterResource, Recorder(), plan_of("replication", replicas=2)
 
     def register(monitor, request):
         response = answer(monitor, request)
-        if request.name == failing:
+        if request.name == failing and skipped:  # as the engine answers: a success, with the outputs of a preview
+            response.unknown = True
+            response.object.Clear()
+            response.object.MergeFrom(request.object)
+        elif request.name == failing:
             response.result = resource_pb2.FAIL
         return response
 
@@ -50,5 +54,13 @@ def test_nothing_is_replaced_after_a_failed_step(monkeypatch, failing, untouched
     assert isinstance(connection, pulumi.RunError)
 
 
-def test_a_stack_that_did_not_converge_publishes_no_connection(monkeypatch):
-    assert isinstance(update(monkeypatch, "convergence")[1], pulumi.RunError)
+@pytest.mark.parametrize(("skipped", "untouched"), [("node-1", "node-2-gate"), ("files", "node-1-gate")])
+def test_no_gate_opens_after_a_skipped_step(monkeypatch, skipped, untouched):
+    registered, _connection = update(monkeypatch, skipped, skipped=True)
+    assert skipped in registered
+    assert untouched not in registered
+
+
+@pytest.mark.parametrize("skipped", [False, True])
+def test_a_stack_that_did_not_converge_publishes_no_connection(monkeypatch, skipped):
+    assert isinstance(update(monkeypatch, "convergence", skipped)[1], pulumi.RunError)

@@ -25,7 +25,8 @@ class Files(Resource, module="redis", name="Files"):
     """
 
     def __init__(self, name: str, props: dict[str, Any], opts: pulumi.ResourceOptions) -> None:
-        super().__init__(FilesProvider(), name, props, opts)
+        # An output that is no input is not stored, and stays unknown if Pulumi skips this resource. `delayed` needs one.
+        super().__init__(FilesProvider(), name, {**props, "written": None}, opts)
 
 
 def config_files(

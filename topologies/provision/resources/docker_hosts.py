@@ -36,15 +36,15 @@ async def _has_succeeded(resource: pulumi.Resource) -> bool:
     """Wait for a resource, and return whether it succeeded.
 
     With `--continue-on-error`, the program outlives a failed or skipped resource. Depending on the SDK, its outputs then raise or
-    are all unknown, while its URN and id may still be known.
+    are unknown. Its URN and id may still be known, and so may those outputs of a skipped one that a preview would know.
     """
     await resource.urn.future()
     if pulumi.runtime.is_dry_run():
         return True
     for name, output in vars(resource).items():
-        if isinstance(output, pulumi.Output) and name not in ("urn", "id") and await output.is_known():
-            return True
-    return False
+        if isinstance(output, pulumi.Output) and name not in ("urn", "id") and not await output.is_known():
+            return False
+    return True
 
 
 @dataclass(frozen=True)
