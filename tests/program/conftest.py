@@ -11,7 +11,7 @@ def pulumi_loop():
         yield loop
 
 
-@pytest.fixture(autouse=True)
+@pytest.fixture(scope="module", autouse=True)
 def current_loop(pulumi_loop):
     """`set_mocks` needs one, and neither it nor Python creates it."""
     asyncio.set_event_loop(pulumi_loop)
