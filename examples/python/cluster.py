@@ -15,6 +15,7 @@ def client() -> RedisCluster:
         startup_nodes=[ClusterNode(host, port) for host, port in side["startup_nodes"]],  # type: ignore[no-untyped-call]
         address_remap=lambda address: reachable(*address),
         require_full_coverage=False,  # the other shards work while one fails over
+        topology_refresh_min_interval=0,  # else it stays with a dead primary for up to a second after the failover
         retry=no_retry,
         **settings,
     )

@@ -1,4 +1,4 @@
-"""The cluster client of redis-py, with three faults corrected: in redirections, the types of errors, and gaps in the slot map.
+"""The cluster client of redis-py, corrected in its redirections, the types of its errors, and when it rereads the slot map.
 
 It needs nothing but redis-py, because client containers use it too.
 """
@@ -33,6 +33,10 @@ class MappedCluster(RedisCluster):
     redis-py does not map the address in an ASK, as it does for the slot map and for MOVED, and does not know a shard without
     slots, as every new shard is at first. In both cases it ends with an AttributeError.
     """
+
+    def __init__(self, *args: Any, **options: Any) -> None:
+        # redis-py 8.2 would stay with a dead primary for up to a second after its failover. Earlier versions ignore the option.
+        super().__init__(*args, **{"topology_refresh_min_interval": 0, **options})
 
     def get_node(self, host: str | None = None, port: int | None = None, node_name: str | None = None) -> Any:
         known = super().get_node(host, port, node_name)  # type: ignore[no-untyped-call]

@@ -37,6 +37,15 @@ def test_a_command_that_can_never_be_sent_stays_an_error_of_its_own(monkeypatch:
         client.mget("a", "b")
 
 
+@pytest.mark.parametrize(("options", "seconds"), [({}, 0), ({"topology_refresh_min_interval": 5}, 5)])
+def test_the_slot_map_is_reread_right_after_an_error_unless_the_caller_wants_a_pause(options, seconds, monkeypatch):
+    made = Mock(side_effect=InterruptedError)
+    monkeypatch.setattr("redis.cluster.NodesManager", made)
+    with pytest.raises(InterruptedError):
+        MappedCluster("127.0.0.1", 1, **options)
+    assert made.call_args.kwargs["topology_refresh_min_interval"] == seconds
+
+
 def commanding(error: Exception, monkeypatch: pytest.MonkeyPatch) -> Any:
     def fail(*_: Any, **__: Any) -> None:
         raise error
