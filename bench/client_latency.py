@@ -9,9 +9,10 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
 
-from redis.cluster import ClusterNode, RedisCluster
+from redis.cluster import ClusterNode
 
 from topologies.servers.application_client import application_client
+from topologies.servers.cluster_client import MappedCluster
 from topologies.servers.connect import client_options
 from topologies.servers.timeouts import Timeouts
 from topologies.stack.inventory import Access
@@ -19,29 +20,16 @@ from topologies.stack.inventory import Access
 PAUSE_SECONDS = 0.001
 KEYS = 500
 REFRESH_EVERY = 1000
-"""MOVED answers after which redis-py reads the whole slot map again. It closes all of its connections for that; its default of 5
-makes that the longest wait of all while thousands of slots move, see docs/guide/reshard.md."""
+"""MOVED answers after which redis-py reads the whole slot map again. Its default of 5 is too few while many slots move."""
 Waits = list[tuple[float, float]]
 """When a request began and how long it took, in seconds."""
-
-
-class _Client(RedisCluster):
-    """redis-py's cluster client, which follows an ASK to a node that owns no slot yet."""
-
-    def get_node(self, host: str | None = None, port: int | None = None, node_name: str | None = None) -> Any:
-        known = super().get_node(host, port, node_name)  # type: ignore[no-untyped-call]
-        if known is not None or not node_name:
-            return known
-        address, _, announced = node_name.rpartition(":")
-        cluster_node: Any = ClusterNode
-        return self.nodes_manager.nodes_cache.setdefault(node_name, cluster_node(address, int(announced), "primary"))
 
 
 def _client(access: Access) -> Any:
     if access.inventory.topology != "cluster":
         return application_client(access)
     cluster_node: Any = ClusterNode
-    return _Client(
+    return MappedCluster(
         startup_nodes=[cluster_node(node.address, node.port) for node in access.inventory.data_nodes],
         reinitialize_steps=REFRESH_EVERY,
         **client_options("app", access.credentials.password("app"), Timeouts(2.0, 5.0), ca=access.inventory.ca),

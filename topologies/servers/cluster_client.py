@@ -4,6 +4,7 @@ It needs nothing but redis-py, because client containers use it too.
 """
 
 import contextlib
+from contextvars import ContextVar
 from typing import Any
 
 import redis
@@ -14,6 +15,7 @@ from topologies.util.addresses import split_address
 
 NO_NODE_ANSWERS = ("cannot be connected", "Cluster mode is not enabled")
 """In messages of redis-py when no node of a cluster answers, or all answer with errors when asked for the slots."""
+_IS_IN_COMMAND = ContextVar("is_in_command", default=False)
 
 
 def as_connection_error(error: RedisClusterException) -> redis.ConnectionError | None:
@@ -30,8 +32,8 @@ def as_connection_error(error: RedisClusterException) -> redis.ConnectionError |
 class MappedCluster(RedisCluster):
     """A cluster client that follows an ASK while slots move key by key, and whose errors are RedisErrors.
 
-    redis-py does not map the address in an ASK, as it does for the slot map and for MOVED, and does not know a shard without
-    slots, as every new shard is at first. In both cases it ends with an AttributeError.
+    redis-py does not know a shard without slots, as every new shard is at first. Before 8.2, it does not map the address in an
+    ASK either. In both cases it ends with an AttributeError.
     """
 
     def __init__(self, *args: Any, **options: Any) -> None:
@@ -39,15 +41,17 @@ class MappedCluster(RedisCluster):
         super().__init__(*args, **{"topology_refresh_min_interval": 0, **options})
 
     def get_node(self, host: str | None = None, port: int | None = None, node_name: str | None = None) -> Any:
+        """During a command, redis-py looks here for the target of an ASK: by its mapped address, or before 8.2 by its name."""
         known = super().get_node(host, port, node_name)  # type: ignore[no-untyped-call]
-        if known is not None or not node_name:
+        if known is not None or not _IS_IN_COMMAND.get():
             return known
-        where = self.nodes_manager.remap_host_port(*split_address(node_name))
+        where = self.nodes_manager.remap_host_port(*split_address(node_name)) if node_name else (host, port)
         cluster_node: Any = ClusterNode
         known = super().get_node(*where)  # type: ignore[no-untyped-call]
         return known or self.nodes_manager.nodes_cache.setdefault(f"{where[0]}:{where[1]}", cluster_node(*where, "primary"))
 
     def execute_command(self, *args: Any, **kwargs: Any) -> Any:
+        token = _IS_IN_COMMAND.set(True)
         try:
             return super().execute_command(*args, **kwargs)  # type: ignore[no-untyped-call]
         except RedisClusterException as error:
@@ -55,3 +59,5 @@ class MappedCluster(RedisCluster):
                 with contextlib.suppress(RedisClusterException):
                     self.nodes_manager.initialize()
             raise as_connection_error(error) or error from None
+        finally:
+            _IS_IN_COMMAND.reset(token)
