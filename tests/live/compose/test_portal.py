@@ -83,7 +83,7 @@ def portal(installation, tmp_path):
     template = shutil.copytree(Path(__file__).with_name("portal"), tmp_path / "portal")
     maven = shutil.which("mvn") or conda_program("maven", "mvn")
     subprocess.run([maven, "--quiet", "--batch-mode", "package"], cwd=template / "web", check=True)
-    java = conda_program("openjdk=17", "java").parents[1]
+    java = conda_program("openjdk=25", "java").parents[1]
     settings = f"COMPOSE_FILE=compose.yaml:compose.prod.yaml\nSECRET=only-in-production\nJAVA={java}\n"
     user = new_user(installation, wheel_of(installation))
     with own_project(user, {".env": settings}, template) as shell:
