@@ -172,14 +172,13 @@ class Mover:
 def assert_only_delayed(access: Access, stack: Stack, source: str, victim: str, ledger: Ledger) -> None:
     """`victim` is killed while `source` gives most of its slots away: the move goes on, and loses only writes in flight."""
     wait_until_durable(access)
-    with Load(access, f"during-{next(iter(ledger.acknowledged))}", writers=2) as load:
-        with Mover(access, {source: 0.1}) as mover:
-            load.wait_for(200)
-            with load.crash_of_primary():
-                stack.container(victim).kill()
-        assert mover.error is None, mover.error
+    with Load(access, f"during-{next(iter(ledger.acknowledged))}", writers=2) as load, Mover(access, {source: 0.1}) as mover:
+        load.wait_for(200)
+        with load.crash_of_primary():
+            stack.container(victim).kill()
     stack.container(victim).start()
     stack.wait_healthy(access, 60)
+    assert mover.error is None, str(mover.error)
     carry_out(access, propose(access), report=lambda _: None)
     stack.wait_healthy(access, 60)
     assert_whole(access)

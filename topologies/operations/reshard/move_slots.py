@@ -165,19 +165,19 @@ class _Run:
         progress: Progress | None = None
         fruitless = 0
         while True:
-            cluster, method = self._prepare(is_by_keys)
-            self._deliver_keys_in_flight(cluster)
-            self._protect_successors(cluster, placement)
-            self._exclude_moved_by_others(cluster, entry)
-            half_moved, moves = self._remaining(cluster, placement)
-            remaining = [slot for move in (*half_moved, *moves) for slot in move.slots]
-            sizes = sizes or self._arrivals.sizes(cluster, remaining)
-            progress = progress or Progress(len(remaining), total((*half_moved, *moves), sizes))
-            self._arrivals.expect(cluster, (*half_moved, *moves))
-            self._count_migrated(sizes, progress, set(remaining))
-            progress.total_slots = progress.slots + len(remaining)
-            before = progress.slots
+            cluster = self._settle()
+            before = progress.slots if progress else 0
             try:
+                cluster, method = self._prepare(cluster, is_by_keys)
+                self._follow_failovers(cluster, placement)
+                self._exclude_moved_by_others(cluster, entry)
+                half_moved, moves = self._remaining(cluster, placement)
+                remaining = [slot for move in (*half_moved, *moves) for slot in move.slots]
+                sizes = sizes or self._arrivals.sizes(cluster, remaining)
+                progress = progress or Progress(len(remaining), total((*half_moved, *moves), sizes))
+                self._arrivals.expect(cluster, (*half_moved, *moves))
+                self._count_migrated(sizes, progress, set(remaining))
+                progress.total_slots = progress.slots + len(remaining)
                 if not remaining:
                     count = self._arrivals.count(cluster, sizes)
                     break
@@ -196,7 +196,7 @@ class _Run:
             except (CheckFailed, Busy):
                 raise
             except ToolkitError as error:
-                fruitless = 0 if progress.slots > before else fruitless + 1
+                fruitless = 0 if progress and progress.slots > before else fruitless + 1
                 if fruitless >= FRUITLESS_ROUNDS + len(self.in_flight):
                     raise
                 self._report(f"interrupted: {error!s}; looking again")
@@ -214,15 +214,18 @@ class _Run:
 
     # Before a round
 
-    def _prepare(self, is_by_keys: bool) -> tuple[ClusterSlots, Method]:
-        """A cluster in which every slot is served and the servers themselves move nothing, and the method for this round."""
-        cluster = self._settle()
+    def _prepare(self, cluster: ClusterSlots, is_by_keys: bool) -> tuple[ClusterSlots, Method]:
+        """The settled `cluster` once the servers themselves move nothing, and the method for this round."""
         if (supported := supported_method(self.fleet, cluster)) != "keys":
             atomic_migration.wait_until_idle(self.fleet, supported, cluster.primaries, self._keep_lock)
             for name in cluster.primaries if supported == "redis" else ():
                 await_trim(self.fleet.links[name], self._keep_lock)
             cluster = self._settle()
         return cluster, "keys" if is_by_keys else choose_method(self.fleet, cluster)
+
+    def _follow_failovers(self, cluster: ClusterSlots, placement: Mapping[int, str]) -> None:
+        self._deliver_keys_in_flight(cluster)
+        self._protect_successors(cluster, placement)
 
     def _deliver_keys_in_flight(self, cluster: ClusterSlots) -> None:
         while self.in_flight:
@@ -246,9 +249,9 @@ class _Run:
         deadline = Deadline("all slots to be served", SETTLE_SECONDS + 6 * (cluster.node_timeout_ms / 1000 if cluster else 5.0))
         while True:
             found = self.observe()
-            self._remove_outdated_marks(found)
-            self._assign_stranded_slots(found)
             try:
+                self._remove_outdated_marks(found)
+                self._assign_stranded_slots(found)
                 require_all_slots(found)
                 if waiting := [name for name in found.primaries if not found.views[name].state_ok]:
                     raise Unreachable(f"{', '.join(waiting)} do not serve clients: cluster_state:fail")

@@ -58,7 +58,7 @@ def test_no_slot_moves_while_the_stack_is_closed_for_a_restore(monkeypatch: pyte
         run_with(Journal()).observe()
 
 
-def moved(monkeypatch, found: int, is_target_restarted: bool):
+def moved(monkeypatch, found: int, is_target_restarted: bool, interruptions: int = 0):
     """The result of a move of one slot with 10 keys, of which `found` are at the target afterwards."""
     cluster, counts, ids = formed(), [10, found], ["first"]
 
@@ -67,13 +67,31 @@ def moved(monkeypatch, found: int, is_target_restarted: bool):
         refresh(cluster)
         ids.extend(["second"] * is_target_restarted)
 
-    run = run_with(SimpleNamespace(half_moved=(), holder="test"))
-    monkeypatch.setattr(run, "_prepare", lambda _: (seen(cluster), "valkey"))
+    failures = [Unreachable("node-2-1 closed the connection")] * interruptions
+
+    def prepare(settled, _is_by_keys):
+        if failures:
+            raise failures.pop()
+        return settled, "valkey"
+
+    run = run_with(SimpleNamespace(half_moved=(), holder="test", start_at=lambda _: None))
+    monkeypatch.setattr(run, "_settle", lambda: seen(cluster))
+    monkeypatch.setattr(run, "_prepare", prepare)
+    monkeypatch.setattr(module.time, "sleep", lambda _: None)
     monkeypatch.setattr(arrivals_module, "slot_sizes", lambda *_: {0: Size(counts.pop(0), 100)})
     monkeypatch.setattr(arrivals_module, "replication_id_of", lambda *_: ids[-1])
     monkeypatch.setattr(module, "refusing_targets", lambda *_: ())
     monkeypatch.setattr(module.atomic_migration, "migrate", migrate)
     return run.move(None, {0: "node-2-1"})
+
+
+def test_a_node_that_dies_at_the_start_of_a_round_only_means_another_round(monkeypatch):
+    assert moved(monkeypatch, 10, False, interruptions=1).keys == 10
+
+
+def test_a_move_gives_up_when_no_round_can_start(monkeypatch):
+    with pytest.raises(Unreachable, match="closed the connection"):
+        moved(monkeypatch, 10, False, interruptions=module.FRUITLESS_ROUNDS)
 
 
 def test_a_move_reports_the_keys_that_it_finds_at_the_target(monkeypatch):
@@ -107,7 +125,8 @@ def test_slots_count_once_when_the_servers_go_on_after_an_interruption(monkeypat
             raise Unreachable("node-1-1 does not answer")
 
     run = run_with(SimpleNamespace(half_moved=(), holder="test", start_at=lambda _: None))
-    monkeypatch.setattr(run, "_prepare", lambda _: (seen(cluster), "valkey"))
+    monkeypatch.setattr(run, "_settle", lambda: seen(cluster))
+    monkeypatch.setattr(run, "_prepare", lambda settled, _: (settled, "valkey"))
     monkeypatch.setattr(arrivals_module, "slot_sizes", lambda *_: {0: Size(10, 100), 1: Size(20, 200)})
     monkeypatch.setattr(module, "refusing_targets", lambda *_: ())
     monkeypatch.setattr(module.atomic_migration, "migrate", migrate)
