@@ -14,8 +14,10 @@ from tests.live.ledger import Load, fill, lost
 from tests.live.migrating import migrate
 from tests.live.plain_source import plain_source
 from tests.smoke.checks import HANG_SECONDS
+from tests.waiting import wait_until
 from topologies.docker.containers import owned_objects
 from topologies.docker.containers.container import ContainerDescription, run_command
+from topologies.servers.node_connections import Link
 
 pytestmark = [pytest.mark.live, pytest.mark.full]
 
@@ -75,6 +77,8 @@ def test_a_stopped_primary_hands_over_and_comes_back_as_a_replica(stack):
     assert b"handed over" in container.logs()
     stack.wait_healthy(access, HANG_SECONDS)
     assert roles(access)[replica] == "primary"
+    with Link(access, access.inventory.node(primary)) as link:  # the login with a password alone returns a moment after the data
+        wait_until("the login", lambda: "off" if "user default off" in str(link.ask("ACL", "LIST")) else "", HANG_SECONDS)
     assert_serves(stack, "localhost")
 
 
