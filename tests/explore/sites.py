@@ -9,7 +9,6 @@ import tempfile
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
-from ipaddress import ip_network
 from pathlib import Path
 
 from docker import DockerClient
@@ -23,6 +22,7 @@ from tests.explore.specs import spec_of
 from tests.live.docker_hosts import HOSTS
 from tests.live.harness import COMMAND_SECONDS, OWN_IMAGES, Result, Stack, build_image, engine, fresh_name, run
 from tests.live.real_modules import modules_image
+from tests.live.receivers import bridge_address
 from tests.live.sweep import end_updates
 from topologies.errors import Unreachable
 from topologies.health.observing.observation import NodeState, observe_stack
@@ -140,8 +140,7 @@ def declared_sites(scenario: Scenario, release: Path) -> Iterator[Sites]:
         return [f"{name}-a", f"{name}-b"] if has_standby or has_spare else [name]
 
     if has_standby:  # both sites are on this Docker engine, and reach each other's published ports through its default bridge
-        bridge = engine().api.inspect_network("bridge")["IPAM"]["Config"][0]
-        spec["network"] = {"address": bridge.get("Gateway") or str(ip_network(bridge["Subnet"])[1])}
+        spec["network"] = {"address": bridge_address()}
     with tempfile.TemporaryDirectory(prefix="explore-") as home, contextlib.ExitStack() as cleanup:
         folder = Path(home)
         (folder / "state").mkdir()

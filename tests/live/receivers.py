@@ -110,4 +110,4 @@ def serving(server: BaseServer) -> Iterator[Any]:
 def bridge_address() -> str:
     """This machine's address on Docker's default bridge, which a container reaches without host networking."""
     (config, *_) = engine().api.inspect_network("bridge")["IPAM"]["Config"]
-    return config.get("Gateway") or config["Subnet"].rpartition(".")[0] + ".1"
+    return config.get("Gateway") or config["Subnet"].rpartition(".")[0] + ".1"  # an engine names none at its first start

@@ -3,7 +3,6 @@
 import base64
 import contextlib
 import hashlib
-import ipaddress
 import secrets
 import socket
 import tempfile
@@ -16,6 +15,7 @@ from typing import Any
 from docker.errors import APIError, NotFound
 
 from tests.live.harness import Stack, engine
+from tests.live.receivers import bridge_address
 from tests.waiting import wait_until
 from topologies.plan.nodes import CLIENT_IMAGE
 
@@ -91,8 +91,7 @@ class RestServer:
 
 def unused_place() -> tuple[str, int]:
     """An address of the engine's machine that containers of every network reach, with a port that nobody listens on."""
-    bridge = engine().networks.get("bridge").attrs["IPAM"]["Config"][0]
-    gateway = bridge.get("Gateway") or str(ipaddress.ip_network(bridge["Subnet"])[1])  # not every engine names it
+    gateway = bridge_address()
     with socket.socket() as probe:
         probe.bind((gateway, 0))
         return str(gateway), int(probe.getsockname()[1])

@@ -7,14 +7,14 @@ import tempfile
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
-from ipaddress import ip_network
 from pathlib import Path
 
 import redis
 
 from tests.live.docker_hosts import ADDRESSES, ENVIRONMENT, FOUR_HOSTS, Machines, three_hosts
-from tests.live.harness import Result, Stack, build_image, engine, fresh_name, run
+from tests.live.harness import Result, Stack, build_image, fresh_name, run
 from tests.live.ledger import fill, missing_in
+from tests.live.receivers import bridge_address
 from tests.waiting import wait_until
 from topologies.health.observing.observation import observe_stack
 from topologies.servers.node_connections import node_client
@@ -226,8 +226,7 @@ def two_sites(folder: Path, source: Mapping, standby: Mapping, *images: str) -> 
 @contextmanager
 def sites_on_one_engine(folder: Path, source: Mapping, standby: Mapping) -> Iterator[Sites]:
     """Both are up on this machine's Docker engine, and reach each other at the address of its default bridge."""
-    (bridge, *_) = engine().api.inspect_network("bridge")["IPAM"]["Config"]
-    network = {"address": bridge.get("Gateway") or str(ip_network(bridge["Subnet"])[1])}
+    network = {"address": bridge_address()}
     name = fresh_name("site", lambda name: [name, f"{name}-dr"])
     sites = LocalSites(*(Stack(one, folder, folder / f"{one}.yaml") for one in (name, f"{name}-dr")))
     with ExitStack() as cleanup:

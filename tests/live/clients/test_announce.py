@@ -9,10 +9,11 @@ from redis.cluster import RedisCluster
 
 from tests.drills.drilling import run_drill
 from tests.live.faults import roles
-from tests.live.harness import engine, throw_away_stack
+from tests.live.harness import throw_away_stack
 from tests.live.ledger import Load, fill, lost
 from tests.live.migrating import migrate
 from tests.live.plain_source import plain_source
+from tests.live.receivers import bridge_address
 from tests.smoke.checks import HANG_SECONDS
 from tests.waiting import wait_until
 from topologies.docker.containers import owned_objects
@@ -131,7 +132,7 @@ def test_another_name_replaces_no_node_and_removing_it_needs_the_stack_down(make
 
 
 def test_a_name_that_resolves_on_both_sides_serves_both(tmp_path, pytestconfig):
-    address, name = engine().networks.get("bridge").attrs["IPAM"]["Config"][0]["Gateway"], "redis.example.com"
+    address, name = bridge_address(), "redis.example.com"
     spec = {**SPEC, "replicas": 0, "engine": {"version": "7.0"}, "network": {"announce": name, "address": address}}
     with throw_away_stack("both-sides", spec, tmp_path, pytestconfig) as stack:
         stack.up().ok()
