@@ -190,7 +190,8 @@ class _Restore:
     def _stop_nodes(self) -> None:
         self._result.fetched_seconds = self._seconds()
         close_for_restore(self._access, self._nodes, self._closed_for, self._require_unchanged)
-        self._report("exchanging the files of the stopped nodes; if interrupted, run the same command again")
+        give_up = Remedy.ABANDON_RESTORE(self._inventory.stack).command()  # a stopped node cannot say that it is closed
+        self._report(f"exchanging the files of the stopped nodes; if interrupted, run the same command again, or `{give_up}`")
         self._containers.kill(self._inventory.sentinels)
         self._containers.kill(self._nodes)
 
