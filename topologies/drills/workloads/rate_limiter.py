@@ -10,7 +10,7 @@ import math
 import time
 from bisect import bisect_left
 from collections import Counter, defaultdict
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any, ClassVar
 
@@ -28,8 +28,8 @@ LIMIT, WINDOW_SECONDS = 10, 1
 WINDOW_MICROSECONDS = WINDOW_SECONDS * 1_000_000
 CRASH_CYCLE = 3
 
-LOCKED_OUT_SECONDS = 4.0
-"""A name that is only refused for so long, with a window of one second, is locked out for ever."""
+LOCKED_OUT_SECONDS = 2 * WINDOW_SECONDS
+"""A name that is only refused for so long, and never admitted afterwards, is locked out for ever."""
 AFTER_FAULT_SECONDS = 2.0
 
 
@@ -91,7 +91,7 @@ def judge(facts: Facts, count: "Count", most_allowed: int) -> Finding:
     normal = [(together, event) for together, event in counted if not is_near_fault(event)]
     in_fault = [together for together, event in counted if is_near_fault(event)]
     most, most_in_fault = max((together for together, _ in normal), default=0), max(in_fault, default=0)
-    locked_out = locked_out_names(facts, admitted)
+    locked_out = locked_out_names(facts)
     refused = len(facts.of("refuse"))
     sentence = (
         f"{plural(len(counted), 'request')} admitted, {refused:,} refused; at most {most} where {most_allowed} may pass"
@@ -123,13 +123,19 @@ def judge(facts: Facts, count: "Count", most_allowed: int) -> Finding:
     return Finding(sentence, tuple(outcomes), figures, details, tuple(event.start for _, event in too_many))
 
 
-def locked_out_names(facts: Facts, admitted: Mapping[str, Sequence[Event]]) -> list[str]:
-    """Names that were refused but never admitted in the last LOCKED_OUT_SECONDS of the load, away from faults."""
-    since = max([facts.stopped - int(LOCKED_OUT_SECONDS * SECOND), *(end for _, end in facts.disturbances)])
-    if facts.stopped - since < 2 * WINDOW_SECONDS * SECOND:
-        return []
-    refused = {event.subject for event in facts.of("refuse") if event.start > since}
-    return sorted(name for name in refused if not any(event.start > since for event in admitted.get(name, ())))
+def locked_out_names(facts: Facts) -> set[str]:
+    """A request without an answer may have been admitted, so it ends a series of refusals."""
+    locked_out: set[str] = set()
+    refused_since: dict[str, int] = {}
+    for event in sorted(facts.of("admit", "refuse", "ask"), key=lambda event: event.end):
+        name = event.subject
+        if event.verb != "refuse":
+            refused_since.pop(name, None)
+        elif event.start - refused_since.setdefault(name, event.end) >= LOCKED_OUT_SECONDS * SECOND:
+            locked_out.add(name)
+        if event.verb == "admit":
+            locked_out.discard(name)
+    return locked_out
 
 
 Count = Callable[[Sequence[Event]], list[tuple[int, Event]]]

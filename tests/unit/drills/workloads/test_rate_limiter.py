@@ -53,3 +53,19 @@ def test_a_name_that_is_only_refused_any_more_is_shut_out() -> None:
     refused = [event("refuse", "n", 10 + n) for n in range(10)]
     assert broken(judged("limiter-fixed", [*admitted(5, 2), *refused])) == {"shut out"}
     assert judged("limiter-fixed", [*admitted(5, 2), *refused, *admitted(1, 18)]).verdict is Verdict.TRUE
+
+
+def test_a_name_is_shut_out_also_if_the_load_ends_right_after_the_fault() -> None:
+    refused = [event("refuse", "n", 3 + n / 2) for n in range(10)]
+    assert broken(judged("limiter-fixed", [*admitted(5, 2), *refused], FAULT, stopped=8)) == {"shut out"}
+
+
+def test_refusals_before_and_after_unanswered_requests_shut_nobody_out() -> None:
+    events = [
+        *admitted(10, 2),
+        event("refuse", "n", 2.9),
+        event("ask", "n", 5),
+        event("refuse", "n", 6),
+        event("refuse", "n", 6.9),
+    ]
+    assert judged("limiter-fixed", events, FAULT).verdict is Verdict.TRUE
