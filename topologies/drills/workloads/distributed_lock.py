@@ -154,8 +154,9 @@ def judge(facts: Facts) -> Finding:
         outcomes = [
             limit(f"overlaps{where}", 0, len(unexpected), f"{plural(len(unexpected), 'grant')} overlapped{where}"),
             limit("overwritten", 0, len(overwrites), f"{plural(len(overwrites), 'change')} under the lock overwrote another"),
-            limit("locked for ever", 0, len(stuck), f"{plural(len(stuck), 'lock')} locked for ever"),
         ]
+        if facts.stopped - healthy_since(facts) > STUCK_SECONDS * SECOND:  # a shorter time would pass with every lock stuck
+            outcomes.append(limit("locked for ever", 0, len(stuck), f"{plural(len(stuck), 'lock')} locked for ever"))
         if refused and not accepted:
             outcomes.append(unknown("changes", "every change under a lock was refused"))
         if not facts.waits:
@@ -203,8 +204,12 @@ def stuck_locks(facts: Facts, holds: Sequence[Event]) -> list[str]:
     last_held: dict[str, int] = defaultdict(int)
     for hold in holds:
         last_held[hold.subject] = max(last_held[hold.subject], hold.end)
-    healthy_since = max((end for _, end in facts.disturbances), default=0)
-    return sorted(lock for lock, end in last_held.items() if facts.stopped - max(end, healthy_since) > STUCK_SECONDS * SECOND)
+    since = healthy_since(facts)
+    return sorted(lock for lock, end in last_held.items() if facts.stopped - max(end, since) > STUCK_SECONDS * SECOND)
+
+
+def healthy_since(facts: Facts) -> int:
+    return max((end for _, end in facts.disturbances), default=0)
 
 
 class NaiveLock:

@@ -62,6 +62,11 @@ def test_a_lock_is_not_called_dead_for_the_time_of_a_fault() -> None:
     assert judged("lock", [event("hold", "a", 4, 5)], FAULT, stopped=13).verdict is Verdict.TRUE
 
 
+def test_nothing_is_said_of_stuck_locks_if_the_load_ends_too_soon_to_see_one() -> None:
+    finding = judged("lock", [event("hold", "a", 4, 5)], FAULT, stopped=11)
+    assert [outcome.name for outcome in finding.outcomes if "for ever" in outcome.name] == []
+
+
 def test_without_a_grant_nothing_is_known() -> None:
     assert judged("lock", []).verdict is Verdict.UNKNOWN
 
