@@ -33,7 +33,7 @@ RELEASES = {
     "0.6": "2e9a0205",
     "0.7": "29196000",
     "0.8": "a1bdad98",
-    "0.9": "fa1e350f",
+    "0.9": "a450960a",
 }
 """`0.5+` is 0.5.0 with the fixes that were published before 0.6.0."""
 ARCHIVED = {"backup": {"point_in_time": True}, "memory": {"maxmemory": "256mb"}}
