@@ -1,6 +1,5 @@
 """One network, and a volume and a container per node. PLAN names a JSON file with their settings, see `bench/run.py`."""
 
-import importlib
 import json
 import os
 from pathlib import Path
@@ -32,22 +31,7 @@ for node in plan["nodes"]:
     )
 
 if os.environ.get("WITH_DYNAMIC_RESOURCE"):
-    from pulumi import dynamic
-
-    def import_libraries(variable: str) -> None:
-        for name in os.getenv(variable, "").split():
-            importlib.import_module(name)
+    from nothing import Dynamic, Nothing, import_libraries
 
     import_libraries("PROGRAM_IMPORTS")
-
-    class Nothing(dynamic.ResourceProvider):
-        def configure(self, _request: object) -> None:
-            import_libraries("PROVIDER_IMPORTS")
-
-        def create(self, props: dict[str, object]) -> dynamic.CreateResult:
-            return dynamic.CreateResult("nothing", props)
-
-    class Dynamic(dynamic.Resource):
-        pass
-
     Dynamic(Nothing(), "nothing", {})
