@@ -31,7 +31,7 @@ for node in plan["nodes"]:
     )
 
 if os.environ.get("WITH_DYNAMIC_RESOURCE"):
-    from nothing import Dynamic, Nothing, import_libraries
+    from nothing import Dynamic, Nothing, import_libraries  # type: ignore[import-not-found]
 
     import_libraries("PROGRAM_IMPORTS")
     Dynamic(Nothing(), "nothing", {})
