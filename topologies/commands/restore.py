@@ -19,6 +19,7 @@ from topologies.backup.repository.manifest import Manifest, gaps
 from topologies.backup.restore.by_files import FileRestoreResult, choose_backup
 from topologies.backup.restore.compatibility import require_restorable, require_shard
 from topologies.backup.restore.digest_check import not_compared
+from topologies.backup.restore.expired_keys import expiry_warning
 from topologies.backup.restore.into_running_stack import abandon, restore
 from topologies.backup.restore.options import Proof, RestoreOptions
 from topologies.backup.restore.rebuild_lost_nodes import prepare_blank_nodes, rebuild
@@ -121,6 +122,8 @@ def main(
         report = make_console(stderr=True).print
         with closing(JobContainer()) as job:
             manifest = choose_backup(backups, target, backup, job)
+            if shard is None and (warning := expiry_warning(manifest, manifest.shards, time.time())):
+                report(warning)
             if replace:
                 confirm_replacing(receiver, yes)
             require_restorable(manifest, target.inventory)
@@ -186,9 +189,10 @@ def show(done: FileRestoreResult) -> None:
         how = "proven by checksums and key counts" if done.by_files else plural(done.comparison.compared, "key")
         proof = f"digest as in the catalogue, {how}"
         proof += not_compared(done.comparison.left_out, done.comparison.left_out_fields, done.comparison.left_out_values)
-    make_console().print(
-        f"restored backup {done.backup} into stack {done.stack}: {plural(done.key_count, 'key')}, {proof}; {times}"
-    )
+    keys = plural(done.key_count, "key")
+    if done.expired:
+        keys += f" ({done.expired:,} more had expired)"
+    make_console().print(f"restored backup {done.backup} into stack {done.stack}: {keys}, {proof}; {times}")
 
 
 def _restore_into_new(backups: StackBackups, backup: str, shards: int, to: SpecStack, as_json: bool) -> None:
@@ -237,6 +241,7 @@ def as_common_data(done: FileRestoreResult | CopyResult) -> dict[str, Any]:
     """The JSON keys of every kind of restore; seconds count from its beginning."""
     return {
         "key_count": done.key_count,
+        "keys_expired": done.expired,
         "seconds": steps(done),
         "digest": _comparison_data(done.comparison) if done.comparison else None,
     }

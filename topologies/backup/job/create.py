@@ -7,12 +7,14 @@ them.
 import contextlib
 import time
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 
+from topologies.backup.job.expiry_sample import sample_expiries
 from topologies.backup.job.protocol import Watch
 from topologies.backup.job.shard_snapshots import ShardSnapshots
 from topologies.backup.job.snapshot_copies import SnapshotCopies
 from topologies.backup.job.snapshot_stream import StreamBroken
-from topologies.backup.job.source_nodes import NodeReport, ask_nodes, choose_sources, slots_served
+from topologies.backup.job.source_nodes import NodeReport, ask_nodes, catch_up, choose_sources, slots_served
 from topologies.backup.repository.catalogue import MANIFEST_FILE, tags_of
 from topologies.backup.repository.manifest import INTERRUPTED, Manifest, ShardRecord, gaps, skew_seconds
 from topologies.backup.repository.restic import Repository
@@ -52,7 +54,9 @@ def create(
     with Fleet(access, inventory.data_nodes, user=USER) as fleet:
         nodes = ask_nodes(fleet, inventory)
         slots = slots_served(nodes)
-        sources = choose_sources(nodes, inventory, settings.source, settings.max_lag_seconds)
+        chosen = choose_sources(nodes, inventory, settings.source, settings.max_lag_seconds)
+        current = catch_up(fleet, chosen, nodes, settings.max_lag_seconds, report)
+        sources = [replace(source, expiries=sample_expiries(access, source.node, USER)) for source in current]
         snapshots = ShardSnapshots(access, settings, repository, backup_id, report, watch, copies)
         failure: BaseException | None = None
         try:

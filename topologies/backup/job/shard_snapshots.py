@@ -16,8 +16,8 @@ from itertools import chain
 from topologies.backup.job.protocol import Transfer, Watch
 from topologies.backup.job.resource_limits import RateLimit
 from topologies.backup.job.snapshot_copies import SnapshotCopies
-from topologies.backup.job.snapshot_stream import SnapshotStream
-from topologies.backup.job.source_nodes import SnapshotSource
+from topologies.backup.job.snapshot_stream import SnapshotStream, StreamBroken
+from topologies.backup.job.source_nodes import SnapshotSource, offset_of
 from topologies.backup.repository.catalogue import shard_file, tags_of
 from topologies.backup.repository.manifest import ShardRecord
 from topologies.backup.repository.restic import Repository
@@ -131,6 +131,8 @@ class ShardSnapshots:
             self._require_others(source)
             began, forked_at = time.time(), [0.0]
             start = stream.begin()
+            if start.offset < source.acknowledged_offset:  # a server may share a snapshot that it has begun for another replica
+                raise StreamBroken(f"{source.node.name} offered a snapshot that lacks writes from before the backup")
 
             def on_first() -> None:
                 forked_at[0] = time.time()
@@ -156,7 +158,7 @@ class ShardSnapshots:
             shard=source.shard, slots=source.slots, source=source.node.name, source_role=source.role, lag_bytes=source.lag_bytes,
             replication_id=start.replication_id, offset=start.offset, began=began, cut=forked_at[0], ended=ended,
             keys=source.keys, used_memory_bytes=source.used_memory_bytes, data_memory_bytes=source.data_memory_bytes,
-            bytes=size, sha256=checksum.hexdigest(), snapshot=snapshot,
+            bytes=size, sha256=checksum.hexdigest(), snapshot=snapshot, expiries=source.expiries,
         )  # fmt: skip
 
     def _stream(self, source: SnapshotSource) -> SnapshotStream:
@@ -224,16 +226,10 @@ def _paused_writes(fleet: Fleet, sources: Sequence[SnapshotSource], milliseconds
 
 def _await_replicas(fleet: Fleet, sources: Sequence[SnapshotSource], deadline: Deadline) -> None:
     """Wait until the replicas among the sources have reached their primaries."""
-
-    def offset(name: str) -> int:
-        role = fleet.links[name].ask("ROLE")
-        assert isinstance(role, list)  # noqa: S101 - what ROLE answers
-        return int(str(role[1 if role[0] == "master" else 4]))
-
     for source in sources:
         if source.role == "primary":
             continue
-        wanted = offset(source.primary.name)
-        while offset(source.node.name) < wanted:
+        wanted = offset_of(fleet.links[source.primary.name])
+        while offset_of(fleet.links[source.node.name]) < wanted:
             if not deadline.pause(source.node.name):
                 raise CheckFailed(f"{source.node.name} did not catch up with {source.primary.name} within the pause")

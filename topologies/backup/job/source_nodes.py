@@ -1,9 +1,9 @@
 """Chooses the node that each shard is read from: a replica in sync that heard from its primary recently, else the primary.
 
-Pure, except for `ask_nodes`.
+Pure, except for `ask_nodes` and `catch_up`.
 """
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Literal
 
@@ -15,8 +15,11 @@ from topologies.servers.node_connections import Fleet, Link
 from topologies.servers.replies import Replication, ServerInfo, Slots, info_fields, module_names, server_info, text, uncovered
 from topologies.servers.server_connection import Refused
 from topologies.stack.inventory import Inventory, NodeEntry
+from topologies.util.progress import Report
+from topologies.util.waiting import Deadline
 
 ANSWER_SECONDS = 5.0
+CATCH_UP_POLL_SECONDS = 0.01
 
 
 @dataclass(frozen=True)
@@ -40,7 +43,10 @@ NodeReports = Mapping[str, NodeReport | ToolkitError]
 
 @dataclass(frozen=True)
 class SnapshotSource:
-    """The node that a shard is read from, and what it said about itself."""
+    """The node that a shard is read from, and what it said about itself.
+
+    `acknowledged_offset` is the primary's offset when the backup began. A snapshot from before it lacks acknowledged writes.
+    """
 
     shard: int
     primary: NodeEntry
@@ -51,6 +57,8 @@ class SnapshotSource:
     keys: int
     used_memory_bytes: int
     data_memory_bytes: int
+    acknowledged_offset: int = 0
+    expiries: tuple[int, ...] | None = None
 
 
 def ask_nodes(fleet: Fleet, inventory: Inventory) -> dict[str, NodeReport | ToolkitError]:
@@ -100,6 +108,44 @@ def choose_sources(
     return tuple(_source(number, node, known, inventory, prefer, max_lag_seconds) for number, node in enumerate(ordered, start=1))
 
 
+def offset_of(link: Link) -> int:
+    """How far a primary has written its replication stream, or a replica has applied it."""
+    role = link.ask("ROLE")
+    assert isinstance(role, list)  # noqa: S101 - what ROLE answers
+    return int(str(role[1 if role[0] == "master" else 4]))
+
+
+def catch_up(
+    fleet: Fleet, sources: Sequence[SnapshotSource], reports: NodeReports, max_lag_seconds: int, report: Report
+) -> list[SnapshotSource]:
+    """Wait until the replicas among `sources` have every acknowledged write. One that takes too long gives way to its primary."""
+    inventory = fleet.access.inventory
+    known = {name: answer for name, answer in reports.items() if isinstance(answer, NodeReport)}
+    deadline = Deadline("the replicas to catch up", max_lag_seconds, CATCH_UP_POLL_SECONDS)
+    current = []
+    for source in sources:
+        if not source.lag_bytes:
+            current.append(source)
+            continue
+        primary = _source(source.shard, source.primary, known, inventory, "primary", max_lag_seconds)
+        if _reaches(fleet.links[source.node.name], source.acknowledged_offset, deadline):
+            current.append(replace(primary, node=source.node, role="replica"))  # its own figures were out of date
+        else:
+            report(f"shard {source.shard}: {source.node.name} is more than {max_lag_seconds} s behind, so its primary is read")
+            current.append(primary)
+    return current
+
+
+def _reaches(replica: Link, offset: int, deadline: Deadline) -> bool:
+    try:
+        while offset_of(replica) < offset:
+            if not deadline.pause(replica.node.name):
+                return False
+    except ToolkitError:  # the primary is read instead
+        return False
+    return True
+
+
 def slots_served(reports: NodeReports) -> tuple[Slots, ...]:
     """The ranges of slots that are served together, whichever node serves them. Raises CheckFailed while slots are moving.
 
@@ -145,6 +191,7 @@ def _source(
         keys=report.info.keys,
         used_memory_bytes=report.info.used_memory_bytes,
         data_memory_bytes=report.info.data_memory_bytes,
+        acknowledged_offset=head.link.offset,
     )
 
 

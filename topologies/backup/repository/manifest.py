@@ -11,6 +11,7 @@ from topologies.stack.inventory import Topology
 
 MANIFEST_VERSION = 1
 _ID = "%Y%m%dT%H%M%S.%f"
+EXPIRY_STEPS = 20
 INTERRUPTED = "the run was interrupted"
 State = Literal["complete", "failed"]
 
@@ -43,6 +44,8 @@ class ShardRecord(_Record):
     bytes: int
     sha256: str
     snapshot: str
+    expiries: tuple[int, ...] | None = None
+    """From a sample: the Unix time at which each further 1/EXPIRY_STEPS of the keys has expired. None: not known."""
 
 
 class Manifest(_Record):
@@ -105,7 +108,11 @@ def make_id(began: float, last: str | None = None) -> str:
     name = _named(datetime.fromtimestamp(began, UTC))
     if last is None or name > last:
         return name
-    return _named(datetime.strptime(last, f"{_ID}Z") + timedelta(milliseconds=1))
+    return _named(time_of_id(last) + timedelta(milliseconds=1))
+
+
+def time_of_id(name: str) -> datetime:
+    return datetime.strptime(name, f"{_ID}Z").replace(tzinfo=UTC)
 
 
 def _named(moment: datetime) -> str:

@@ -15,6 +15,8 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from dataclasses import dataclass, field, replace
 
+import redis
+
 from topologies.backup.job.protocol import Choose, Exchange, Send, Show, WantedFile
 from topologies.backup.job.run_job import JobContainer, run_job
 from topologies.backup.repository.manifest import Manifest, ShardRecord
@@ -30,6 +32,7 @@ from topologies.backup.restore.compatibility import (
 )
 from topologies.backup.restore.digest_check import compare_with_stack
 from topologies.backup.restore.exchange_files import TARGETS, stamp_command
+from topologies.backup.restore.expired_keys import count_expired, expiry_warning
 from topologies.backup.restore.loaded_files import LoadedNode, doubt
 from topologies.backup.restore.options import RestoreOptions
 from topologies.backup.restore.prepare_nodes import ANSWER_SECONDS, POLL_SECONDS, close_for_restore, start_nodes
@@ -71,6 +74,7 @@ class FileRestoreResult:
 
     `comparison` is None when no digest was compared: the catalogue has none, applications were let in early, or `unproven` says
     why the data could not be read. `by_files`: it follows from the files that were loaded, and no key was read.
+    `keys` is what each primary holds of the backup; `expired` keys were in its files, too.
     """
 
     backup: str
@@ -85,6 +89,7 @@ class FileRestoreResult:
     comparison: Comparison | None = None
     unproven: str = ""
     by_files: bool = False
+    expired: int = 0
     is_streamed: bool = False
     """The files went through this process, as they do to several Docker hosts."""
 
@@ -141,6 +146,8 @@ class _Restore:
 
         observation = start_nodes(access, self._closed_for, report, replace=options.replace, shard=options.shard)
         self._files, self._nodes = _choose_files(manifest, observation, self._inventory, options.shard)
+        if options.shard is not None and (warning := expiry_warning(manifest, self._files.values(), time.time())):
+            report(warning)  # the caller warns of a whole backup, but does not know the file of one shard
         self._primaries = [node for node in self._nodes if node.name in self._files]
         self._replicas = [node for node in self._nodes if node.name not in self._files]
         capacities = _read_capacities(access.accepting_eviction(options.replace), self._primaries)
@@ -164,7 +171,22 @@ class _Restore:
         if self._options.proof != "none":
             self._prove(checked)
         self._finish()
+        self._subtract_expired()
         return self._result
+
+    def _subtract_expired(self) -> None:
+        """Count the keys that are left. It can take a pass over all keys, so applications do not wait for it."""
+        result = self._result
+        for node in self._primaries:
+            try:
+                expired = min(count_expired(self._access, node), result.keys[node.name])
+            except (redis.RedisError, OSError) as error:
+                self._report(f"warning: the number of keys includes those that have expired on {node.name}: {error}")
+                continue
+            result.keys[node.name] -= expired
+            result.expired += expired
+        if result.by_files and result.comparison:
+            result.comparison = replace(result.comparison, compared=result.key_count)
 
     def _exchange_in_job(self, request: Exchange) -> dict[str, str]:
         return run_job(

@@ -54,5 +54,6 @@ def restore_new_stack(access: Access, source: Mapping[str, str], report: Report)
         open_nodes(access, Containers(access.inventory), [access.inventory.node(name) for name in new])
         report(f"restore_from is left alone: {error!s}")
         return "left alone: it holds data"
-    report(f"restored backup {manifest.id} of stack {source['stack']}: {plural(restored.key_count, 'key')}")
+    expired = f" ({restored.expired:,} more had expired)" if restored.expired else ""
+    report(f"restored backup {manifest.id} of stack {source['stack']}: {plural(restored.key_count, 'key')}{expired}")
     return manifest.id

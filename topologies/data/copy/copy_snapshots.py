@@ -122,6 +122,10 @@ def copy_into_stack(
         require_room(access.accepting_eviction(replace), shards, [one.scratch for one in loaded])
         require_faithful_copies(access.inventory, [one.scratch for one in loaded if one.digest.opaque])
         definitions = _each(loaded, lambda one, _: read_search(one.scratch))
+        all_keys = sum(one.scratch.ask_once(loaded_keys) for one in loaded)
+        expected = reduce(add, (one.digest for one in loaded))
+        if expected.all.keys * 2 < all_keys:
+            say(f"warning: {all_keys - expected.all.keys:,} of the {all_keys:,} keys have expired, and will not be copied")
         resumed = resume and any(one.is_begun for one in loaded)
         if not resumed and not replace:
             require_empty(access, shards)
@@ -142,11 +146,9 @@ def copy_into_stack(
         _await_replicas(access)
         redundant_seconds = time.monotonic() - began
         say("comparing digests")
-        expected = reduce(add, (one.digest for one in loaded))
         comparison = compare_until_certain(
             expected, lambda: digest_stack(access, expected.boundaries_ms, gently=False).total, compare_copies
         )
-        all_keys = sum(one.scratch.ask_once(loaded_keys) for one in loaded)
     _require_equal(access, comparison)
     keys, size = sum(one.keys for one in positions), sum(one.bytes for one in positions)
     return CopyResult(
