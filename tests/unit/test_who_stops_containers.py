@@ -11,7 +11,7 @@ from topologies.paths import PACKAGE
 
 VERBS = frozenset({"stop", "kill", "restart", "remove", "remove_container", "remove_labelled", "prune", "prune_containers"})
 NO_CONTAINER = re.compile(
-    r"os|self|agent|client|maintenance|columns|links|volume|shell|.*process|.*\]|self\.(load|sandboxes|_store|_faults|_exchanges)"
+    r"os|self|agent|client|pruning|columns|links|volume|shell|.*process|.*\]|self\.(load|sandboxes|_store|_faults|_exchanges)"
     r"|deadline|quiet|settled|patience|self\._(next_line|stall|recovery)|spec|node|description|step|OUTGOING_PORTS"
     r"|self\.logged_in"
 )

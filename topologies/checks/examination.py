@@ -11,6 +11,7 @@ from topologies.errors import ToolkitError
 from topologies.health.diagnosing.problem_types import UnassignedSlots
 from topologies.health.diagnosing.problems import find_problems
 from topologies.health.gather import gather_node_facts
+from topologies.health.observing.backups import has_backup_home
 from topologies.health.observing.drill_marks import find_drill_marks
 from topologies.health.observing.facts import Facts
 from topologies.health.observing.observation import Observation, observe_fleet
@@ -77,11 +78,11 @@ def gather_all_facts(fleet: Fleet, access: Access, observation: Observation) -> 
     facts = replace(facts, kept=kept.result().folders, notes=(*facts.notes, *kept.result().warnings))
     facts = replace(facts, abandoned_drills=drills.result().abandoned, notes=(*facts.notes, *drills.result().notes))
     # These imports are slow, and not every stack needs them.
-    if declared.backup.needs_agent:
+    if declared.backup.needs_agent or has_backup_home(inventory.stack):
         from topologies.backup.agent.notes import look_at_backups  # noqa: PLC0415
 
-        if backups := look_at_backups(inventory):
-            facts = replace(facts, backups=backups.problems, backup_summary=backups.summary, notes=(*facts.notes, *backups.hints))
+        backups = look_at_backups(inventory)
+        facts = replace(facts, backups=backups.problems, backup_summary=backups.summary, notes=(*facts.notes, *backups.hints))
     if declared.monitoring is not None:
         from topologies.monitoring.stack_facts import add_monitoring  # noqa: PLC0415
 

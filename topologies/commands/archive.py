@@ -42,7 +42,7 @@ def show_ranges(stack: StackOption, as_json: JsonOption = False) -> None:
     Archives of other stacks with the same name are listed too.
     """
     backups = backups_of(stack)
-    known = archived(backups)
+    known = archived(backups, make_console(stderr=True).print)
     shards: dict[int, list[NodeArchive]] = {}
     for one in known.get(backups.owner, ()):
         shards.setdefault(one.shard, []).append(one)

@@ -13,7 +13,7 @@ from topologies.backup.agent.retries import FIRST_RETRY, LONGEST_RETRY, retry_de
 from topologies.backup.agent.tasks import AgentState, Task
 from topologies.backup.job.job_context import JobContext
 from topologies.backup.job.protocol import JobSetup
-from topologies.backup.repository import maintenance
+from topologies.backup.repository import pruning, verification
 from topologies.backup.repository.home import AGENT_STATE, BackupHome
 from topologies.errors import Busy, CheckFailed, ToolkitError, Unreachable
 from topologies.spec.fields.backup import BackupSettings
@@ -32,14 +32,14 @@ class Simulation:
         self.attempts: list[tuple[str, datetime]] = []
         self.time = NOON
         monkeypatch.setattr(agent, "do_create", lambda *_: self.attempt("create"))
-        monkeypatch.setattr(maintenance, "verify", lambda *_: self.attempt("verify"))
-        monkeypatch.setattr(maintenance, "prune", lambda *_, **__: self.attempt("prune"))
+        monkeypatch.setattr(verification, "verify", lambda *_: self.attempt("verify"))
+        monkeypatch.setattr(pruning, "prune", lambda *_, **__: self.attempt("prune"))
 
     def attempt(self, step: str) -> Any:
         self.attempts.append((step, self.time))
         if step in self.errors:
             raise self.errors[step]
-        return SimpleNamespace(id="20260701") if step == "create" else []
+        return SimpleNamespace(id="20260701") if step != "prune" else []
 
     @property
     def session(self) -> JobContext:

@@ -1,6 +1,7 @@
 """The parts of a backup that decide: sources, manifests, the catalogue, settings, restic's failures, the stream of a snapshot."""
 
 import dataclasses
+import itertools
 import json
 import os
 import socket
@@ -11,6 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from datetime import UTC, datetime
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any, cast
 
 import pytest
@@ -22,7 +24,7 @@ from topologies.backup.job.protocol import JobSetup
 from topologies.backup.job.resource_limits import RateLimit
 from topologies.backup.job.shard_snapshots import known_replica
 from topologies.backup.job.snapshot_stream import CHUNK_BYTES, LINE_BYTES, SnapshotStream, StreamBroken
-from topologies.backup.job.source_nodes import NodeReport, choose_sources, slots_served
+from topologies.backup.job.source_nodes import NodeReport, catch_up, choose_sources, slots_served
 from topologies.backup.repository.catalogue import entries, find
 from topologies.backup.repository.home import STATUS, BackupHome
 from topologies.backup.repository.manifest import Manifest, ShardRecord, gaps, make_id, missing_snapshots, skew_seconds
@@ -66,6 +68,16 @@ def one_shard(**replica: Any) -> tuple[Inventory, dict[str, NodeReport | Toolkit
     shop = inventory("replication", replicas=1)
     head = shop.node("node-1")
     return shop, {"node-1": node("primary"), "node-2": node("replica", primary=head, **replica)}
+
+
+@pytest.mark.parametrize(("offsets", "read"), [([90, 100], "node-2"), ([90], "node-1")], ids=["catches up", "stays behind"])
+def test_a_replica_is_read_only_once_it_has_every_acknowledged_write(offsets, read):
+    shop, seen = one_shard(offset=90)
+    replies = itertools.chain(offsets, itertools.repeat(offsets[-1]))
+    replica = SimpleNamespace(node=shop.node("node-2"), ask=lambda _: ["slave", "", 0, "connected", next(replies)])
+    fleet = SimpleNamespace(access=SimpleNamespace(inventory=shop), links={"node-2": replica})
+    (source,) = catch_up(fleet, choose_sources(seen, shop, "replica", 1), seen, 1, lambda _: None)
+    assert (source.node.name, source.acknowledged_offset, source.lag_bytes) == (read, 100, 0)
 
 
 def test_a_replica_in_sync_is_read_and_not_its_primary() -> None:
@@ -306,11 +318,8 @@ def test_times_of_restic_are_read_with_nanoseconds_and_zones() -> None:
         (11, "unable to create lock", "prune", Busy),
         (12, "wrong password or no key found", "cat", Unreachable),
         (1, "Fatal: write: no space left on device", "backup", Unreachable),
-        (1, "Load(<data/0123>) returned error: ciphertext verification failed", "dump", CheckFailed),
-        (1, '{"message_type":"error","error":{"message":"pack 0123 contains errors"}}', "check", CheckFailed),
         (1, "dial tcp: connection refused", "snapshots", Unreachable),
-        (1, "Load(<data/01>) failed: unexpected EOF", "dump", CheckFailed),
-        (1, "Load(<data/01>) returned error, retrying: unexpected EOF\ndial tcp: connection refused", "dump", Unreachable),
+        (-9, "", "dump", Unreachable),
     ],
 )
 def test_a_failure_of_restic_becomes_a_sentence_and_a_code(code: int, words: str, doing: str, kind: type[ToolkitError]) -> None:
@@ -338,16 +347,13 @@ def test_a_prune_that_finds_no_room_is_not_told_to_prune() -> None:
     assert str(REPOSITORY.explain(1, words, "prune")).endswith("is full; free a few megabytes there by other means")
 
 
-def test_a_damaged_object_is_named() -> None:
-    assert "0123" in str(
-        REPOSITORY.explain(1, '{"message_type":"error","error":{"message":"pack 0123 contains errors"}}', "check")
-    )
-
-
-def test_a_repository_whose_files_are_gone_is_damaged_too() -> None:
-    said = "ReadFull(<data/0b>): no such file or directory; The repository is damaged and must be repaired."
-    error = REPOSITORY.explain(1, json.dumps({"message_type": "error", "error": {"message": said}}), "check")
-    assert type(error) is CheckFailed and "/repository is damaged: ReadFull(<data/0b>)" in str(error)
+@pytest.mark.parametrize("doing", ["dump", "check"])
+@pytest.mark.parametrize("words", ["open data/0b: no such file or directory", "file is too short", "words of a later restic"])
+@pytest.mark.parametrize(("answers", "kind"), [(True, CheckFailed), (False, Unreachable)])
+def test_what_a_repository_that_answers_does_not_deliver_is_damaged(monkeypatch, doing, words, answers, kind):
+    monkeypatch.setattr(Repository, "answers", lambda _: answers)
+    error = REPOSITORY.explain(1, json.dumps({"message_type": "error", "error": {"message": words}}), doing)
+    assert type(error) is kind and words in str(error)
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,7 @@ import pytest
 from topologies.backup.job.job_context import JobContext
 from topologies.backup.job.protocol import BackupCheck, Check, JobSetup
 from topologies.backup.point_in_time.segments import ArchiveIndex
-from topologies.backup.repository import maintenance
+from topologies.backup.repository import checks
 from topologies.backup.repository.catalogue import BackupEntry
 from topologies.backup.repository.home import BackupHome
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
@@ -21,6 +21,9 @@ class Archive:
         self._ends = list(ends)
         self._there = there
         self.asked: list[tuple[str, ...]] = []
+
+    def without_cache(self):
+        return self
 
     def exists(self) -> bool:
         return self._there
@@ -47,10 +50,10 @@ def ask(
     session = JobContext(JobSetup.model_validate(told), BackupHome(tmp_path), lambda _: None)
     monkeypatch.setattr(session, "entries", list if backed_up else _no_repository)
     monkeypatch.setattr(session.repository, "run", lambda *_: "")
-    monkeypatch.setattr(maintenance, "archive_repository", lambda _: archive)
-    monkeypatch.setattr("topologies.backup.repository.maintenance.ArchiveRepository.load", lambda _: ArchiveIndex())
-    monkeypatch.setattr(maintenance, "restorable", lambda _: seconds)
-    found = {one.name: one for one in maintenance.check(session, Check(read_data))}
+    monkeypatch.setattr(checks, "archive_repository", lambda _: archive)
+    monkeypatch.setattr("topologies.backup.repository.checks.ArchiveRepository.load_with_missing", lambda _: (ArchiveIndex(), []))
+    monkeypatch.setattr(checks, "restorable", lambda _: seconds)
+    found = {one.name: one for one in checks.check(session, Check(read_data))}
     assert list(found) == ["repository", "archive", *(("integrity", "whole", "newest", "verified", "key") if backed_up else ())]
     return found["archive"]
 
@@ -80,6 +83,19 @@ def test_an_archive_that_is_not_there_or_empty_or_silent_is_not_answered_well(
     assert ask(tmp_path, monkeypatch, silent, [(60, 120)]).text == "it did not answer"
 
 
+def test_a_check_of_the_structure_does_not_lift_what_a_check_of_all_data_has_found(tmp_path, monkeypatch):
+    rotten = CheckFailed("a pack has changed")
+    assert not ask(tmp_path, monkeypatch, Archive(rotten, rotten), [(60, 120)], read_data=True).ok
+    assert "--read-data" in ask(tmp_path, monkeypatch, Archive(None), [(60, 120)]).hint
+    assert ask(tmp_path, monkeypatch, Archive(None), [(60, 120)], read_data=True).ok
+    assert ask(tmp_path, monkeypatch, Archive(None), [(60, 120)]).ok
+
+
+def test_an_archive_that_ends_before_what_the_agent_has_stored_is_damaged(tmp_path, monkeypatch):
+    BackupHome(tmp_path).write("archive.json", '{"repository": "volume", "owner": "ours", "restorable": [60, 125]}')
+    assert "has lost its newest segments" in ask(tmp_path, monkeypatch, Archive(None), [(60, 120)]).text
+
+
 def test_an_archive_is_looked_at_before_the_first_backup_too(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     assert ask(tmp_path, monkeypatch, Archive(None), [(60, 120)], backed_up=False).ok
 
@@ -87,7 +103,7 @@ def test_an_archive_is_looked_at_before_the_first_backup_too(tmp_path: Path, mon
 @pytest.mark.parametrize(("age", "ok"), [(timedelta(hours=1), True), (timedelta(hours=-1), False)])
 def test_a_backup_that_is_dated_later_than_now_is_no_proof_of_a_fresh_one(age: timedelta, ok: bool, tmp_path: Path) -> None:
     made = BackupEntry("20260630T120000.000Z", "shop", "complete", datetime.now(UTC) - age, "manifest", ())
-    found = maintenance._newest(
+    found = checks._newest(
         JobContext(JobSetup.model_validate({"stack": "shop", "settings": {}}), BackupHome(tmp_path), lambda _: None), [made]
     )
     assert (found.ok, "the clock went back" in found.text) == (ok, not ok)

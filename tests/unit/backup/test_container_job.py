@@ -15,6 +15,7 @@ from topologies.backup.job.job_context import JobContext
 from topologies.backup.job.main import interrupted_snapshots
 from topologies.backup.job.protocol import Create
 from topologies.backup.repository.catalogue import BackupEntry
+from topologies.backup.repository.failed_readings import FailedReadings
 from topologies.backup.repository.home import BackupHome
 from topologies.backup.repository.restic import Repository
 from topologies.errors import Unreachable
@@ -75,7 +76,7 @@ def test_a_repository_that_is_gone_is_not_replaced_by_a_new_one(tmp_path: Path, 
     def create(repository: str) -> None:
         job = SimpleNamespace(
             access=lambda: None, home=home, report=lambda _: None, watch=None, entries=list, own_entries=list,
-            owner="", stack="shop",
+            owner="", stack="shop", failed_readings=FailedReadings(home, repository),
             settings=BackupSettings(repository=repository), repository=SimpleNamespace(init=lambda: done.append(repository)),
         )  # fmt: skip
         container_job.do_create(cast(JobContext, job), Create())

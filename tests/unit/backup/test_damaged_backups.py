@@ -12,11 +12,12 @@ from tests.unit.backup.test_backup_parts import manifest, record
 from topologies.backup.job import main as container_job
 from topologies.backup.job.job_context import JobContext
 from topologies.backup.job.protocol import Accept, Check, JobSetup, ListBackups, Prune, Verify
-from topologies.backup.repository import maintenance
+from topologies.backup.repository import checks, pruning, verification
 from topologies.backup.repository.catalogue import DATA_STEP, MANIFEST_FILE, BackupEntry, shard_file
 from topologies.backup.repository.home import BackupHome
-from topologies.backup.repository.maintenance import entries_to_remove, prune, verify
+from topologies.backup.repository.pruning import entries_to_remove, prune
 from topologies.backup.repository.restic import Repository, RepositoryEntry
+from topologies.backup.repository.verification import verify
 from topologies.errors import CheckFailed, Unreachable
 
 DATA = b"REDIS data"
@@ -80,7 +81,8 @@ def disk() -> Disk:
 
 @pytest.fixture
 def session(disk: Disk, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> JobContext:
-    monkeypatch.setattr(maintenance, "remove_abandoned_locks", lambda _: None)
+    for module in (checks, pruning, verification):
+        monkeypatch.setattr(module, "remove_abandoned_locks", lambda _: None)
     retention = {"last": 1, "daily": 0, "weekly": 0, "monthly": 0}
     made = JobContext(
         JobSetup.model_validate({"stack": "shop", "settings": {"retention": retention}}), BackupHome(tmp_path), lambda _: None
@@ -134,9 +136,67 @@ def test_a_damaged_backup_does_not_push_a_good_one_out(session: JobContext, disk
     judged = {one.id: one.keep for one in prune(session, Prune(dry_run=False))}
     assert judged == {"20260101": True, "20260102": True}
     assert disk.asked == []
-    found = {one.name: one for one in maintenance.check(session, Check(read_data=False))}
+    found = {one.name: one for one in checks.check(session, Check(read_data=False))}
     assert not found["whole"].ok and "20260102 is damaged: shard 1 of 1 is missing" in found["whole"].text
     assert found["newest"].text.startswith("20260101 is")
+
+
+def kept_by_prune(session):
+    return [decision.id for decision in prune(session, Prune(dry_run=True)) if decision.keep]
+
+
+def test_prune_reads_the_backup_that_displaces_another(session, disk):
+    disk.backup("20260101")
+    disk.backup("20260102")
+    verify(session, Verify("latest"))
+    assert kept_by_prune(session) == ["20260102"]
+    disk.rotten = {"s-20260102"}
+    assert kept_by_prune(session) == ["20260101", "20260102"]
+    assert list(session.failed_readings.all()) == ["20260102"]
+
+
+def test_nothing_is_pruned_for_a_backup_whose_reading_fails_for_another_reason(session, disk, monkeypatch):
+    def killed(_self, snapshot, _name):
+        if snapshot.startswith("s-"):
+            raise Unreachable("restic was killed")
+        yield disk.files[snapshot]
+
+    disk.backup("20260101")
+    disk.backup("20260102")
+    monkeypatch.setattr(Fake, "read", killed)
+    with pytest.raises(Unreachable):
+        verify(session, Verify("latest"))
+    with pytest.raises(Unreachable):
+        prune(session, Prune(dry_run=False, just_verified="20260102"))
+    assert disk.asked == []
+    assert states(session)["20260102"] == "complete", "it may still be restored"
+
+
+def test_one_backup_that_passes_does_not_clear_another(session, disk):
+    disk.backup("20260101")
+    disk.backup("20260102")
+    disk.rotten = {"s-20260102"}
+    with pytest.raises(CheckFailed):
+        verify(session, Verify("latest"))
+    verify(session, Verify("20260101"))
+    assert list(session.failed_readings.all()) == ["20260102"]
+
+
+def test_a_backup_that_has_vanished_does_not_leave_latest_to_an_older_one(session, disk):
+    older, vanished = "20260101T000000.000Z", "20260102T000000.000Z"
+    disk.backup(older)
+    session.home.note_stored("volume", [older, vanished])
+    assert states(session) == {older: "complete", vanished: "damaged"}
+    with pytest.raises(CheckFailed, match=f"manifest of backup {vanished} is gone"):
+        session.found("latest", to_restore=True)
+
+
+def test_the_verdict_of_an_earlier_release_lasts_until_its_backup_passes(session, disk):
+    disk.backup("20260101")
+    session.home.note(last_verification={"id": "20260101", "state": "failed", "at": 1.0, "reason": "a bit has flipped"})
+    assert states(session) == {"20260101": "damaged"}
+    verify(session, Verify("latest"))
+    assert session.failed_readings.all() == {}
 
 
 def test_manifests_are_taken_away_before_what_they_name() -> None:
@@ -197,10 +257,10 @@ def test_right_checksums_do_not_clear_failed_data_but_accepting_it_does(session,
 
     monkeypatch.setattr(Fake, "snapshots", snapshots)
     disk.backup("20260101")
-    maintenance.record(session, "20260101", "verification", "failed", {"reason": "it cannot be loaded", "step": DATA_STEP})
+    verification.record(session, "20260101", "verification", "failed", {"reason": "it cannot be loaded", "step": DATA_STEP})
     with pytest.raises(CheckFailed, match="its data failed"):
         verify(session, Verify("latest"))
     verify(session, Verify("latest", loads_data=True))  # as if the digest were interrupted
     assert states(session) == {"20260101": "damaged"}
-    maintenance.accept(session, Accept("20260101"))
+    verification.accept(session, Accept("20260101"))
     assert states(session) == {"20260101": "complete"}

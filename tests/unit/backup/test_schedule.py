@@ -88,14 +88,47 @@ def test_failures_old_backups_and_failed_proofs_are_problems() -> None:
         ({}, {"rpo_seconds": 3600}, "create"),
         ({}, {"rehearsal_hours": 24}, "rehearse"),
         ({"last_rehearsal": {"state": "failed", "at": 0, "reason": "no key came back"}}, {}, "rehearse"),
-        ({"last_verification": {"state": "failed", "at": 0, "reason": "a file is damaged"}}, {}, "check"),
+        ({"last_verification": {"id": "x", "state": "failed", "at": 0, "reason": "a file is damaged"}}, {}, "create"),
         ({"last_success": {**SUCCESS["last_success"], "suspicion": "0 keys, down from 1,000"}}, {}, "check"),
     ],
 )
 def test_status_advises_the_command_that_ends_a_problem_or_else_a_check(noted, objectives, command) -> None:
     cluster = formed()
     found = diagnose(Facts(cluster.inventory, cluster.observe(), backups=health(SUCCESS | noted, **objectives).problems))
-    assert [step.command() for step in found.advice] == [f"redis-topologies backup {command} --stack shop"]
+    assert found.advice[0].command() == f"redis-topologies backup {command} --stack shop"
+
+
+def problems_at(now, agent, status=None, silent_seconds=0):
+    found = judge(BackupSettings(schedule=DAILY), status or {}, agent.to_data(), {}, now, "shop", silent_seconds=silent_seconds)
+    return [str(problem).partition(":")[0] for problem in found.problems]
+
+
+def test_a_backup_that_the_schedule_owes_is_a_problem_even_the_first():
+    agent = AgentState(since=NOON - timedelta(days=90)).follow_schedule(DAILY, UTC, NOON)
+    due = datetime(2026, 7, 1, 3, tzinfo=UTC)
+    late = due + timedelta(minutes=11)
+    assert problems_at(due + timedelta(minutes=9), agent) == []
+    postponed = agent.follow_schedule(DAILY, UTC, late)
+    assert problems_at(late, postponed) == ["the first backup is overdue"]
+    assert problems_at(late, postponed, SUCCESS) == ["a backup is overdue"]
+    assert problems_at(late, postponed, {"last_success": {"id": "x", "at": due.timestamp() + 5}}) == []
+
+
+def test_a_long_backup_is_overdue_only_when_it_stands_still():
+    agent = AgentState().follow_schedule(DAILY, UTC, NOON).with_task("create", Task(running=True))
+    late = NOON + timedelta(hours=17)
+    assert problems_at(late, agent, silent_seconds=2) == []
+    assert problems_at(late, agent, silent_seconds=700) == ["the first backup is overdue"]
+
+
+def test_an_agent_without_a_sign_of_life_hangs():
+    assert problems_at(NOON, AgentState(), silent_seconds=61) == ["the backup agent hangs"]
+
+
+@pytest.mark.parametrize("cron", ["30 2 * * *", "*/10 * * * *", "45 * * * *"])
+def test_no_time_of_the_first_pass_is_due_in_the_hour_that_autumn_repeats(cron):
+    second_pass = datetime(2026, 10, 25, 1, 15, tzinfo=UTC)
+    assert not is_due(cron, BERLIN, second_pass, second_pass + timedelta(seconds=5))
 
 
 def test_a_backup_that_is_dated_later_than_now_turns_the_stack_red_until_the_next_one() -> None:

@@ -9,7 +9,7 @@ import pytest
 from tests.unit.projects import checkout
 from topologies.backup.job.job_context import JobContext
 from topologies.backup.job.protocol import ExportKey, ImportKey, Prune
-from topologies.backup.repository import maintenance
+from topologies.backup.repository import pruning
 from topologies.backup.repository.catalogue import BackupEntry, entries, tags_of
 from topologies.backup.repository.exported_key import export_key, import_key
 from topologies.backup.repository.home import BackupHome
@@ -41,13 +41,14 @@ def job(folder: Path, monkeypatch: pytest.MonkeyPatch, backups: StackBackups | N
     found = JobContext(request, BackupHome(folder), lambda _: None)
     monkeypatch.setattr(found, "entries", lambda: list(KNOWN))
     monkeypatch.setattr(found, "damage", lambda _: "")
+    monkeypatch.setattr(pruning, "read_completely", lambda *_: None)
     return found
 
 
 def test_pruning_leaves_the_backups_of_another_machine_alone_also_one_that_is_being_made(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    judged = {one.id: one.keep for one in maintenance.prune(job(tmp_path, monkeypatch), Prune(dry_run=True))}
+    judged = {one.id: one.keep for one in pruning.prune(job(tmp_path, monkeypatch), Prune(dry_run=True))}
     assert judged == {"20260628-ours": False, "20260629-ours": False, "20260630-ours": True}
 
 
@@ -62,13 +63,13 @@ def test_a_stack_that_is_down_and_has_no_backup_yet_removes_none(tmp_path: Path,
     ).stack("shop")
     stack.config.create()
     monkeypatch.setattr(Stack, "access", down)
-    pruning = job(tmp_path, monkeypatch, command.backups_of(stack))
-    monkeypatch.setattr(pruning, "entries", lambda: [entry for entry in KNOWN if entry.owner == "theirs"])
-    assert maintenance.prune(pruning, Prune(dry_run=False)) == []
+    pruning_job = job(tmp_path, monkeypatch, command.backups_of(stack))
+    monkeypatch.setattr(pruning_job, "entries", lambda: [entry for entry in KNOWN if entry.owner == "theirs"])
+    assert pruning.prune(pruning_job, Prune(dry_run=False)) == []
 
 
 def test_backups_of_a_known_stack_are_not_removed_by_somebody_unknown(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    assert maintenance.prune(job(tmp_path, monkeypatch, StackBackups("shop", SETTINGS)), Prune(dry_run=False)) == []
+    assert pruning.prune(job(tmp_path, monkeypatch, StackBackups("shop", SETTINGS)), Prune(dry_run=False)) == []
 
 
 def test_the_latest_backup_of_another_machine_is_not_restored_in_place_of_ones_own(

@@ -5,13 +5,13 @@ from datetime import UTC, datetime
 import pytest
 
 from tests.unit.backup.test_backup_parts import CLUSTER_SLOTS, manifest, record
-from tests.unit.backup.test_damaged_backups import WHOLE, Disk, Fake
+from tests.unit.backup.test_damaged_backups import DATA, WHOLE, Disk, Fake
 from topologies.backup.agent.health import judge
 from topologies.backup.job import main
 from topologies.backup.job.create import store_manifest
 from topologies.backup.job.job_context import JobContext
 from topologies.backup.job.protocol import Accept, Check, JobSetup, Prune
-from topologies.backup.repository import maintenance
+from topologies.backup.repository import checks, pruning, verification
 from topologies.backup.repository.home import BackupHome
 from topologies.backup.repository.suspect_backups import shrinkage
 from topologies.errors import InvalidInput, Unreachable
@@ -74,7 +74,7 @@ class Machine(JobContext):
 
         def create(*arguments, **_):
             judged = made.model_copy(update={"suspicion": arguments[-1](made)})
-            self.disk.add(shard.snapshot, b"", set=name, kind="shard")
+            self.disk.add(shard.snapshot, DATA, set=name, kind="shard")
             store_manifest(self.repository, judged, self.owner)
             return judged
 
@@ -83,7 +83,7 @@ class Machine(JobContext):
         return main._create(self, None, None).id
 
     def kept(self):
-        return [decision.id for decision in maintenance.prune(self, Prune(dry_run=True)) if decision.keep]
+        return [decision.id for decision in pruning.prune(self, Prune(dry_run=True)) if decision.keep]
 
     def problems(self):
         return " ".join(judge(self.settings, self.home.status(), {}, {}, datetime.now(UTC), "shop").problems)
@@ -100,7 +100,7 @@ def test_empty_backups_displace_no_good_one_and_do_not_pile_up(machine):
     good, *_, empty = map(job.back_up, (1000, 0, 0, 3))
     assert job.kept() == [good, empty]
     assert f"backup accept {empty}" in job.problems()
-    assert not next(check for check in maintenance.check(job, Check(read_data=False)) if check.name == "newest").ok
+    assert not next(check for check in checks.check(job, Check(read_data=False)) if check.name == "newest").ok
     with pytest.raises(InvalidInput, match=f"3 keys, down from 1,000.*--backup {good}"):
         job.find("latest")
     assert job.found(empty, to_restore=True).keys == 3
@@ -118,7 +118,7 @@ def test_a_new_machine_is_compared_with_the_one_that_it_replaces(machine):
 def test_an_accepted_backup_is_the_measure_for_its_own_machine_only(machine):
     production, trial = machine("production"), machine("trial")
     production.back_up(1000)
-    small = maintenance.accept(trial, Accept(trial.back_up(20)))
+    small = verification.accept(trial, Accept(trial.back_up(20)))
     assert (trial.find("latest").id, trial.problems()) == (small, "")
     assert not trial.find(trial.back_up(20)).is_suspect
     assert production.find(production.back_up(20)).is_suspect

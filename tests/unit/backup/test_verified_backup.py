@@ -13,7 +13,7 @@ import pytest
 from tests.unit.backup.test_digest_check import BACKUPS, SHOP, WHOLE, contents, digest
 from topologies.backup import verified_backup
 from topologies.backup.job.snapshot_copies import SnapshotCopies
-from topologies.backup.repository.maintenance import read_back
+from topologies.backup.repository.verification import read_back
 from topologies.backup.restore import digest_check
 from topologies.errors import CheckFailed, InvalidInput
 

@@ -11,6 +11,7 @@ import sys
 import time
 from collections.abc import Callable, Mapping
 from contextlib import nullcontext
+from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -20,7 +21,7 @@ from topologies.backup.job.job_context import JobContext
 from topologies.backup.job.main import do_create
 from topologies.backup.job.protocol import Create, JobSetup, Prune, Verify
 from topologies.backup.point_in_time import archiver
-from topologies.backup.repository import maintenance
+from topologies.backup.repository import pruning, verification
 from topologies.backup.repository.catalogue import LATEST
 from topologies.backup.repository.home import AGENT_STATE, ALIVE, BackupHome
 from topologies.backup.repository.stale_locks import job_is_alive
@@ -45,7 +46,9 @@ def main() -> None:
     signal.signal(signal.SIGHUP, signal.SIG_IGN)
     version = _version()
     try:
-        job = JobContext(JobSetup.model_validate_json((FOLDER / REQUEST).read_text()), BackupHome(), _log)
+        job = JobContext(
+            JobSetup.model_validate_json((FOLDER / REQUEST).read_text()), BackupHome(), _log, lambda _: ALIVE.touch(), ALIVE.touch
+        )
     except ValueError as error:  # `status` shows the last line of the log
         sys.exit(f"its settings are not valid: {' '.join(str(error).splitlines()[1:3]) or error}")
     _save(job, _load(job).after_restart(now()))
@@ -86,15 +89,16 @@ def _verify(job: JobContext, state: AgentState) -> AgentState:
     """Read the backup that was made last back. While it is damaged nothing is pruned; the catalogue and `status` say so."""
     made = job.home.status().get("last_success")
     try:
-        maintenance.verify(job, Verify(made["id"] if made else LATEST))
+        done = verification.verify(job, Verify(made["id"] if made else LATEST))
     except CheckFailed as error:
         _log(str(error))
         return state.without("verify", "prune")
-    return state.without("verify")
+    return replace(state.without("verify"), just_verified=done.id)
 
 
 def _prune(job: JobContext, state: AgentState) -> AgentState:
-    removed = [decision.id for decision in maintenance.prune(job, Prune(dry_run=False)) if not decision.keep]
+    decisions = pruning.prune(job, Prune(dry_run=False, just_verified=state.just_verified))
+    removed = [decision.id for decision in decisions if not decision.keep]
     _log(f"pruned {', '.join(removed) or 'nothing'}")
     return state.without("prune")
 

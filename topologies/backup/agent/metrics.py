@@ -1,6 +1,7 @@
 """What the backup agent tells Prometheus. Everybody in the stack's network can read it, so it names no repository."""
 
 import re
+import time
 from collections.abc import Iterable, Iterator, Mapping
 from datetime import UTC, datetime
 from threading import Thread
@@ -10,7 +11,7 @@ from topologies.backup.agent.health import judge
 from topologies.backup.agent.tasks import AgentState
 from topologies.backup.job.job_context import JobContext
 from topologies.backup.point_in_time.archiver import STATE as ARCHIVE_STATE
-from topologies.backup.repository.home import AGENT_STATE
+from topologies.backup.repository.home import AGENT_STATE, ALIVE
 from topologies.monitoring.exposition import label_text, metrics_server
 from topologies.spec.ports_and_subnets import AGENT_METRICS_PORT
 
@@ -27,9 +28,16 @@ def serve(job: JobContext) -> None:
 def current_metrics(job: JobContext) -> Iterator[str]:
     """The metrics from what the agent and the jobs noted last."""
     status, agent, now = job.home.status(), job.home.read(AGENT_STATE), datetime.now(UTC)
-    health = judge(job.settings, status, agent, job.home.read(ARCHIVE_STATE), now, job.stack, job.zone)
+    health = judge(job.settings, status, agent, job.home.read(ARCHIVE_STATE), now, job.stack, job.zone, _silent_seconds())
     yield from metrics(status, AgentState.of_data(agent), len(health.problems))
     yield from reasons(map(str, health.problems))
+
+
+def _silent_seconds() -> float:
+    try:
+        return time.time() - ALIVE.stat().st_mtime
+    except FileNotFoundError:  # the agent has just started
+        return 0.0
 
 
 def reasons(problems: Iterable[str]) -> list[str]:

@@ -1,18 +1,23 @@
-"""Reads what a stack's backup agent and the jobs noted, from the agent's container."""
+"""Reads what a stack's backup agent and the jobs noted."""
 
 import json
+from contextlib import closing
 from datetime import UTC, datetime
 from typing import Any
 
 from docker.errors import DockerException, NotFound
 
-from topologies.backup.agent.health import BackupHealth, judge
-from topologies.backup.docker_objects import HOME, agent_container
+from topologies.backup.agent.health import BackupHealth, judge, reading_problems
+from topologies.backup.docker_objects import HOME, agent_container, home_volume
 from topologies.backup.point_in_time.archiver import STATE as ARCHIVE_STATE
 from topologies.backup.repository.home import AGENT_STATE, ALIVE, STATUS
+from topologies.docker.containers import owned_objects
+from topologies.docker.containers.container import NO_NETWORK, ROOT, ContainerDescription, Mount, run_container
 from topologies.docker.containers.node_containers import run_script
 from topologies.docker.engine.docker_client import docker_client
+from topologies.docker.images.provide import provide_image
 from topologies.errors import ToolkitError, Unreachable
+from topologies.plan.nodes import CLIENT_IMAGE
 from topologies.remedies import Remedy
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.inventory import Inventory
@@ -22,20 +27,40 @@ READ_NOTES = f"""
 for _ in 1 2 3 4 5 6 7 8 9 10; do [ -e {ALIVE} ] && break; sleep 0.5; done
 [ -e {ALIVE} ] || exit 1
 for file in {STATUS} {AGENT_STATE} {ARCHIVE_STATE}; do cat {HOME}/$file 2>/dev/null || echo '{{}}'; echo; done
+echo "{{\\"silent_seconds\\": $(($(date +%s) - $(stat -c %Y {ALIVE})))}}"
 """
 """An agent that has just been started gets five seconds; one that cannot start ends them with its container."""
 
 
-def look_at_backups(inventory: Inventory) -> BackupHealth | None:
-    """What the agent and the jobs noted last; None for a stack without an agent."""
+def look_at_backups(inventory: Inventory) -> BackupHealth:
+    """What the agent and the jobs noted last. Without an agent, only what could not be read is a problem."""
     settings = inventory.declared.backup
     if not settings.needs_agent:
-        return None
+        return _look_without_agent(inventory)
     try:
-        status, agent, archive = _read_notes(inventory.stack)
+        status, agent, archive, life = _read_notes(inventory.stack)
     except ToolkitError as error:
         return BackupHealth("unknown", (error.message,))
-    return judge(settings, status, agent, archive, datetime.now(UTC), inventory.stack)
+    return judge(settings, status, agent, archive, datetime.now(UTC), inventory.stack, silent_seconds=life["silent_seconds"])
+
+
+def _look_without_agent(inventory: Inventory) -> BackupHealth:
+    stack = inventory.stack
+    reader = ContainerDescription(
+        image=CLIENT_IMAGE,
+        command=["sh", "-c", f"cat {HOME}/{STATUS} 2>/dev/null || echo '{{}}'"],
+        labels=owned_objects.labels("backup notes", stack),
+        user=ROOT,
+        mounts=[Mount(home_volume(stack), str(HOME))],
+        network=NO_NETWORK,
+    )
+    try:
+        with closing(docker_client(LOCAL_HOST, ANSWER_SECONDS)) as client:
+            provide_image(client, CLIENT_IMAGE)
+            status = json.loads(run_container(client, reader))
+    except (ToolkitError, DockerException, OSError, ValueError) as error:
+        return BackupHealth("", hints=(f"it is unknown whether a backup is damaged: {error!s}",))
+    return BackupHealth("", tuple(reading_problems(inventory.declared.backup, status, stack)))
 
 
 def agent_problem(inventory: Inventory) -> str:
@@ -50,7 +75,7 @@ def agent_problem(inventory: Inventory) -> str:
 
 
 def _read_notes(stack: str) -> list[dict[str, Any]]:
-    """The notes of jobs, of the agent and of its archive. Raises Unreachable unless the agent has started."""
+    """The notes of jobs, of the agent and of its archive, and the agent's silence. Raises Unreachable unless it has started."""
     name = agent_container(stack)
     client = docker_client(LOCAL_HOST, ANSWER_SECONDS)
     try:

@@ -5,13 +5,17 @@ from datetime import UTC, datetime, timedelta, tzinfo
 from cronsim import CronSim
 
 CLOCK_SLACK = timedelta(minutes=1)
+BACKUP_GRACE = timedelta(minutes=10)
+"""A backup that is due for longer is overdue. The agent waits five minutes if another job is at work."""
 REHEARSAL_GRACE = timedelta(hours=2)
 """A rehearsal that is due for longer is overdue, because `rehearse --if-due` should run every hour."""
 
 
 def next_after(cron: str, zone: tzinfo, moment: datetime) -> datetime:
     """The first scheduled time after `moment`; `cron` is meant in `zone`."""
-    return next(CronSim(cron, moment.astimezone(zone)))
+    # In the hour that autumn repeats, cronsim may answer with a time of its first pass. Times of one zone compare by the clock.
+    times = CronSim(cron, moment.astimezone(zone))
+    return next(scheduled for scheduled in times if scheduled.timestamp() > moment.timestamp())
 
 
 def served_until(noted: datetime | None, now: datetime) -> datetime:
@@ -21,7 +25,7 @@ def served_until(noted: datetime | None, now: datetime) -> datetime:
 
 def is_due(cron: str, zone: tzinfo, served: datetime, now: datetime) -> bool:
     """Whether a scheduled time has passed since `served`; several that were missed count as one."""
-    return next_after(cron, zone, served) <= now
+    return next_after(cron, zone, served).timestamp() <= now.timestamp()
 
 
 def is_ahead(moment: datetime, now: datetime) -> bool:

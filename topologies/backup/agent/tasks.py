@@ -38,22 +38,24 @@ class AgentState:
     """What the agent remembers between two looks at the clock, and across restarts.
 
     `served_until`: times of the schedule up to this one have become tasks. `next`: the next one, for `status`. `since`: when the
-    agent started for the first time.
+    agent started for the first time; `scheduled_since`: when it had a schedule for the first time. `just_verified`: the backup
+    that it has read since its last look at the clock, which is not stored.
     """
 
     served_until: datetime | None = None
     next: datetime | None = None
     tasks: Mapping[Step, Task] = field(default_factory=dict)
     since: datetime | None = None
+    scheduled_since: datetime | None = None
+    just_verified: str | None = None
 
     @classmethod
     def of_data(cls, data: Mapping[str, Any]) -> "AgentState":
-        """Read what `to_data` wrote; earlier releases wrote neither tasks nor `since`."""
-        served, following, since = (
-            datetime.fromisoformat(data[name]) if data.get(name) else None for name in ("served_until", "next", "since")
-        )
+        """Read what `to_data` wrote; earlier releases wrote fewer fields."""
+        times = ("served_until", "next", "since", "scheduled_since")
+        moments: dict[str, Any] = {name: datetime.fromisoformat(data[name]) for name in times if data.get(name)}
         tasks = data.get("tasks", {})
-        return cls(served, following, {step: Task(**tasks[step]) for step in STEPS if step in tasks}, since)
+        return cls(tasks={step: Task(**tasks[step]) for step in STEPS if step in tasks}, **moments)
 
     def to_data(self) -> dict[str, Any]:
         return {
@@ -61,6 +63,7 @@ class AgentState:
             "next": self.next.isoformat() if self.next else None,
             "tasks": {step: asdict(task) for step, task in self.tasks.items()},
             "since": self.since.isoformat() if self.since else None,
+            "scheduled_since": self.scheduled_since.isoformat() if self.scheduled_since else None,
         }
 
     def follow_schedule(self, cron: str, zone: tzinfo, now: datetime) -> "AgentState":
@@ -70,7 +73,8 @@ class AgentState:
         if is_due(cron, zone, served, now):
             tasks["create"] = replace(tasks.get("create", Task()), retry_at=0.0)
             served = now
-        return replace(self, served_until=served, next=next_after(cron, zone, now), tasks=tasks)
+        scheduled_since = served_until(self.scheduled_since, now)
+        return replace(self, served_until=served, next=next_after(cron, zone, now), tasks=tasks, scheduled_since=scheduled_since)
 
     def due(self, now: datetime) -> Step | None:
         """The first step whose time has come."""

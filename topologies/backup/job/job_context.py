@@ -1,17 +1,20 @@
 """The context of a backup job or the agent: its stack, the repository and the backups in it."""
 
 import json
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
 
 from topologies.backup.docker_objects import LOCAL, repository_volume
 from topologies.backup.job.protocol import JobSetup, Watch
-from topologies.backup.repository.catalogue import LATEST, MANIFEST_FILE, BackupEntry, entries, find, made_by
+from topologies.backup.repository.catalogue import LATEST, MANIFEST_FILE, BackupEntry, entries, find, made_by, with_lost
+from topologies.backup.repository.failed_readings import CATALOGUE, FailedReading, FailedReadings
 from topologies.backup.repository.folder_owner import give_to_owner
 from topologies.backup.repository.home import CA_FILE, IMPORTED, BackupHome
 from topologies.backup.repository.manifest import Manifest, missing_snapshots
-from topologies.backup.repository.restic import Repository
+from topologies.backup.repository.restic import NoRepository, Repository
 from topologies.backup.repository.suspect_backups import UNLIMITED_PERCENT, explain_suspect, trusted, with_missing_verdicts
 from topologies.errors import CheckFailed, InvalidInput, Unreachable
 from topologies.remedies import Remedy, advised, by_hand
@@ -22,14 +25,26 @@ from topologies.util.progress import Report
 
 
 class JobContext:
-    """Access to one stack's backups. `report` and `watch` send progress to the caller."""
+    """Access to one stack's backups. `report` and `watch` send progress to the caller.
 
-    def __init__(self, setup: JobSetup, home: BackupHome, report: Report, watch: Watch = lambda _: None) -> None:
+    `on_progress` is called whenever a verification has read more data.
+    """
+
+    def __init__(
+        self,
+        setup: JobSetup,
+        home: BackupHome,
+        report: Report,
+        watch: Watch = lambda _: None,
+        on_progress: Callable[[], None] = lambda: None,
+    ) -> None:
+        self.on_progress = on_progress
         self.setup, self.home, self.report, self.watch = setup, home, report, watch
         self.stack, self.owner, self.settings = setup.stack, setup.stack_owner, setup.settings
         self.zone = time_zone(self.settings.time_zone, setup.time_zone_rules)
         location = self.settings.repository if self.settings.is_remote else LOCAL
         self.repository = self.open_repository(location, "cache")
+        self.failed_readings = FailedReadings(home, self.settings.repository)
 
     def open_repository(self, location: str, cache: str) -> Repository:
         """The repository at `location`, with the secrets of this stack; `cache` names a folder in its home."""
@@ -70,9 +85,22 @@ class JobContext:
         if self.settings.is_remote:
             self.repository.exists()
 
+    @contextmanager
+    def reading_catalogue(self) -> Iterator[None]:
+        """Note whether the repository opens. That is no problem before it has a backup."""
+        try:
+            yield
+        except (Unreachable, NoRepository) as error:
+            if self.home.stored_backups(self.settings.repository):
+                self.failed_readings.add(CATALOGUE, FailedReading(str(error)))
+            raise
+        self.failed_readings.lift(CATALOGUE)
+
     def entries(self) -> list[BackupEntry]:
         self.require_repository()
-        known = entries(self.repository.snapshots(stack=self.stack), self.stack)
+        stored = self.home.stored_backups(self.settings.repository)  # first: another job may add one meanwhile
+        listed = entries(self.repository.snapshots(stack=self.stack), self.stack)
+        known = with_lost(listed, stored, self.stack, self.owner)
         if self.settings.max_shrink_percent == UNLIMITED_PERCENT:
             return known
         return with_missing_verdicts(known, self._is_empty)
@@ -136,17 +164,27 @@ class JobContext:
             found = Manifest.model_validate_json(read(entry.manifest, MANIFEST_FILE))
         return found.model_copy(update={"digest": json.loads(digest.result())}) if digest else found
 
+    def complete_manifest(self, entry: BackupEntry, uncached: Repository | None = None) -> Manifest:
+        """As `manifest`, for a complete backup. Raises CheckFailed if the manifest is gone, too."""
+        found = self.manifest(entry, uncached)
+        if found is None:
+            raise CheckFailed(f"the manifest of backup {entry.id} is gone from the repository")
+        return found
+
     def damage(self, entry: BackupEntry) -> str:
         """Why a complete backup is unusable (unreadable manifest, missing snapshots, failed verification); empty if it is not."""
         if not entry.is_restorable:
             return ""
         try:
-            found = self.manifest(entry)
+            found = self.complete_manifest(entry)
         except CheckFailed as error:
             return str(error)
-        assert found is not None  # noqa: S101 - restorable ones have one
-        missing = "; ".join(missing_snapshots(found, entry.snapshots))
-        return missing or ("its last verification failed; verify it again to see why" if entry.is_refuted else "")
+        if missing := missing_snapshots(found, entry.snapshots):
+            return "; ".join(missing)
+        failure = self.failed_readings.all().get(entry.id)
+        if entry.is_refuted or (failure and failure.is_damage):
+            return "its last verification failed; verify it again to see why"
+        return ""
 
     def _text(self, snapshot: str, file: str) -> str:
         """A small file of the repository. Entries never change, so each is read once."""
@@ -160,8 +198,7 @@ class JobContext:
         entry = self.find(name)
         if to_restore and (damage := self.damage(entry)):
             raise CheckFailed(f"backup {entry.id} is damaged: {damage}. Nothing was touched; choose another one with --backup")
-        found = self.manifest(entry)
-        assert found is not None  # noqa: S101 - restorable ones have one
+        found = self.complete_manifest(entry)
         if missing := missing_snapshots(found, entry.snapshots):
             raise CheckFailed("; ".join(missing) + "; nothing was touched")
         return found

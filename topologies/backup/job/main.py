@@ -38,10 +38,12 @@ from topologies.backup.job.resource_limits import NICE, fitting, is_left_to_serv
 from topologies.backup.job.snapshot_copies import SnapshotCopies, give_to_scratch_servers
 from topologies.backup.point_in_time.archive_repository import ArchiveRepository, owners
 from topologies.backup.point_in_time.archiver import archive_repository
+from topologies.backup.point_in_time.missing_pieces import describe_missing, without_files
 from topologies.backup.point_in_time.restore_plan import NodeArchive
-from topologies.backup.repository import maintenance
+from topologies.backup.repository import checks, pruning, verification
 from topologies.backup.repository.catalogue import BackupEntry
 from topologies.backup.repository.exported_key import export_key, import_key
+from topologies.backup.repository.failed_readings import ARCHIVE
 from topologies.backup.repository.home import BEGUN, BackupHome
 from topologies.backup.repository.manifest import Manifest
 from topologies.backup.repository.restic import NoRepository
@@ -74,7 +76,7 @@ def do_create_and_copy(job: JobContext, _request: protocol.CreateAndCopy) -> Man
     copies = SnapshotCopies(on_complete=lambda manifest: _send(Copied(manifest)))
     made = _create_with_lock(job, copies)
     if copies.are_complete:
-        maintenance.read_back(job, made)
+        verification.read_back(job, made)
     return made
 
 
@@ -98,6 +100,8 @@ def _create(job: JobContext, access: Access, copies: SnapshotCopies) -> Manifest
     if not ensure_password(job):
         require_new(home.status().get("repository"), job.settings, job.stack)
         job.repository.init()
+        home.note_stored(job.settings.repository, ())
+        job.failed_readings.lift(*job.failed_readings.all().keys() - {ARCHIVE})
     else:
         remove_abandoned_locks(job)
     with ThreadPoolExecutor(1) as beside:
@@ -108,6 +112,7 @@ def _create(job: JobContext, access: Access, copies: SnapshotCopies) -> Manifest
         home.note(**{BEGUN: True})
         made = create_with_retry(access, job.settings, job.repository, home.next_id, job.report, job.watch, judge, copies=copies)
         success = {"at": made.ended, "id": made.id, "suspicion": made.suspicion}
+        home.note_stored(job.settings.repository, [*home.stored_backups(job.settings.repository), made.id])
         home.note(last_success=success, last_failure=None, repository=job.settings.repository)
         if made.suspicion:
             job.report(f"warning: {explain_suspect(job.stack, made.id, made.suspicion)!s}")
@@ -194,14 +199,14 @@ class _Caller:
 
 def do_exchange(job: JobContext, request: protocol.Exchange) -> dict[str, str]:
     job.require_repository()
-    job.home.note_restore(request.backup)
-    return exchange(request, partial(read_files, job, request.wanted), _Caller())
+    with verification.restoring(job, request.backup):
+        return exchange(request, partial(read_files, job, request.wanted), _Caller())
 
 
 def do_send(job: JobContext, request: protocol.Send) -> None:
     job.require_repository()
-    job.home.note_restore(request.backup)
-    read_files(job, request.wanted, _send)
+    with verification.restoring(job, request.backup):
+        read_files(job, request.wanted, _send)
 
 
 def do_extract(job: JobContext, request: protocol.Extract) -> int:
@@ -216,9 +221,10 @@ def do_extract(job: JobContext, request: protocol.Extract) -> int:
             f"the Docker host has too little disk for {format_bytes(size)} of files that scratch servers load, because the nodes "
             "need the rest; free disk space there"
         )
-    if request.restoring:
-        job.home.note_restore(request.restoring)
-    with ThreadPoolExecutor(maintenance.READ_WIDTH) as pool:
+    with (
+        verification.restoring(job, request.restoring) if request.restoring else contextlib.nullcontext(),
+        ThreadPoolExecutor(verification.READ_WIDTH) as pool,
+    ):
         list(pool.map(lambda file: _extract(job, file), wanted))
     give_to_scratch_servers(FILES)
     return len(wanted)
@@ -262,7 +268,7 @@ def do_record(job: JobContext, request: protocol.Record) -> None:
         job.find(request.backup)
     with contextlib.suppress(Busy), job.home.lock("record"):  # if busy, the running job has removed them
         remove_abandoned_locks(job)
-    maintenance.record(job, request.backup, request.kind, request.state, request.content)
+    verification.record(job, request.backup, request.kind, request.state, request.content)
 
 
 def do_last_rehearsal(job: JobContext, _request: protocol.LastRehearsal) -> float | None:
@@ -278,7 +284,13 @@ def do_list_archives(job: JobContext, _request: protocol.ListArchives) -> dict[s
     except NoRepository:
         missing = f"there is no archive at {repository.place} yet; with backup.point_in_time, the backup agent creates it"
         raise NoRepository(missing, Remedy.STATUS(when="to see what it is doing")) from None
-    return {owner: list(ArchiveRepository(repository, job.stack, owner).load().archives.values()) for owner in found}
+    archives = {}
+    for owner in found:
+        index, lost = ArchiveRepository(repository, job.stack, owner).load_with_missing()
+        if lost:
+            job.report(f"warning: {describe_missing(lost)}")
+        archives[owner] = without_files(index.archives.values(), lost)
+    return archives
 
 
 def do_extract_moment(job: JobContext, request: protocol.ExtractMoment) -> None:
@@ -300,10 +312,10 @@ HANDLERS: dict[type[Request[Any]], Callable[[JobContext, Any], object]] = {
     protocol.ListBackups: do_list,
     protocol.Show: do_show,
     protocol.Choose: do_choose,
-    protocol.Verify: maintenance.verify,
-    protocol.Check: maintenance.check,
-    protocol.Prune: maintenance.prune,
-    protocol.Accept: maintenance.accept,
+    protocol.Verify: verification.verify,
+    protocol.Check: checks.check,
+    protocol.Prune: pruning.prune,
+    protocol.Accept: verification.accept,
     protocol.Record: do_record,
     protocol.LastRehearsal: do_last_rehearsal,
     protocol.StoreSecret: do_secret,

@@ -175,8 +175,11 @@ class Check(Request[list[BackupCheck]]):
 
 @dataclass(frozen=True)
 class Prune(Request[list[PruneDecision]]):
+    """Apply the retention. The backup that is `just_verified` need not be read again."""
+
     is_background = locks_repository = True
     dry_run: bool
+    just_verified: str | None = None
 
 
 @dataclass(frozen=True)

@@ -1,16 +1,20 @@
 """The restic repository of a point-in-time archive. It is separate from the backups, so that neither waits for the other's locks.
 
 A segment is an entry with a line of JSON (its pieces, and the index of the archive), followed by the bytes of the pieces.
+Its tags name the pieces, too, so that the list of entries shows whether one is missing.
 Each base has an entry of its own. Every entry has the owner id of its stack: several stacks of one name may use the repository,
 and the agent of each writes and removes its own entries only.
 """
 
+import contextlib
 import json
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict
+from functools import cache
 from pathlib import Path
 from typing import Any
 
+from topologies.backup.point_in_time.missing_pieces import missing_files
 from topologies.backup.point_in_time.segments import ArchiveIndex, Piece, Segment, segments_with
 from topologies.backup.repository.restic import PIPE_BYTES, NoRepository, Repository, RepositoryEntry
 from topologies.errors import CheckFailed, ToolkitError
@@ -18,6 +22,8 @@ from topologies.util.plural import plural
 from topologies.util.progress import Report
 
 SEGMENT_FILE, BASE_FILE = "segment", "base"
+PIECE_TAG = "piece:"
+"""The beginning of the tag of a piece: `piece:PATH@OFFSET=SIZE`."""
 ANSWER_SECONDS = 60.0
 STORE_SECONDS, STORE_BYTES_PER_SECOND = 30.0, 1e6
 """Limits for storing an entry. restic itself tries for 15 minutes to reach a server that is down."""
@@ -66,8 +72,8 @@ class ArchiveRepository:
         if unowned := unowned_entries(self._repository.snapshots(ANSWER_SECONDS, stack=self._stack), self._owner):
             self._repository.run("tag", "--add", f"owner={self._owner}", *unowned, seconds=10 * ANSWER_SECONDS)
 
-    def load(self) -> ArchiveIndex:
-        """Load the list of entries; returns the newest index, an empty one for an archive without segments."""
+    def list_entries(self) -> None:
+        """Load the list of entries."""
         every = self._repository.snapshots(ANSWER_SECONDS, stack=self._stack)
         found = [one for one in every if one.tags.get("owner", "") == self._owner]
         segments = {(one.first, one.last): one for one in map(_segment, _of_kind(found, "segment"))}
@@ -75,23 +81,56 @@ class ArchiveRepository:
         self.bases = {one.tags["name"]: one.id for one in _of_kind(found, "base")}
         kept = {*(one.entry for one in self.segments), *self.bases.values()}
         self.strays = [one.id for one in found if one.id not in kept]
+
+    def load(self) -> ArchiveIndex:
+        """Load the list of entries; returns the newest index, an empty one for an archive without segments."""
+        self.list_entries()
         if not self.segments:
             return ArchiveIndex()
         newest = min((one for one in self.segments if one.last == self.segments[-1].last), key=lambda one: -one.first)
-        with _Reader(self._repository.read(newest.entry, SEGMENT_FILE)) as reader:
-            return ArchiveIndex.of_data(reader.header()["catalogue"])
+        index = self._header(newest)["catalogue"]
+        if index is None:  # a merged segment, which is always older than the newest one
+            raise CheckFailed(f"the archive at {self._repository.place} has lost its newest segments, and with them its index")
+        return ArchiveIndex.of_data(index)
+
+    def load_with_missing(self) -> tuple[ArchiveIndex, list[str]]:
+        """Return the newest index, and the files that it names and that the repository lacks."""
+        pieces_of = cache(self._pieces_of)
+
+        def look() -> tuple[ArchiveIndex, list[str]]:
+            index = self.load()
+            return index, missing_files(index, self.segments, self.bases, pieces_of)
+
+        # The agent may merge and remove segments during the first look.
+        with contextlib.suppress(CheckFailed):
+            index, missing = look()
+            if not missing:
+                return index, missing
+        return look()
+
+    def _pieces_of(self, segment: Segment) -> Sequence[Piece]:
+        if segment.pieces is not None:
+            return segment.pieces
+        return [Piece(**piece) for piece in self._header(segment)["pieces"]]
+
+    def _header(self, segment: Segment) -> dict[str, Any]:
+        with _Reader(self._repository.read(segment.entry, SEGMENT_FILE)) as reader:
+            return reader.header()
 
     def add(self, pieces: Sequence[Piece], folder: Path, first: int, last: int, index: ArchiveIndex | None) -> Segment:
         """Store pieces of the files below `folder`. The newest segment contains the index."""
         header = {"pieces": [asdict(one) for one in pieces], "catalogue": index.to_data() if index else None}
         size = sum(one.size for one in pieces)
         tags = {"stack": self._stack, "owner": self._owner, "kind": "segment", "first": str(first), "last": str(last)}
+        tags["pieces"] = str(len(pieces))
+        for piece in pieces:
+            tags[f"{PIECE_TAG}{piece.name}@{piece.offset}"] = str(piece.size)
         with self._repository.store(SEGMENT_FILE, tags, _patience(size)) as upload:
             upload.write(json.dumps(header).encode() + b"\n")
             for one in pieces:
                 for chunk in _read(folder / one.name, one.offset, one.size):
                     upload.write(chunk)
-            made = Segment(upload.finish(), first, last)
+            made = Segment(upload.finish(), first, last, tuple(pieces))
         self.segments.append(made)
         return made
 
@@ -187,7 +226,13 @@ def _of_kind(found: Iterable[RepositoryEntry], kind: str) -> list[RepositoryEntr
 
 
 def _segment(entry: RepositoryEntry) -> Segment:
-    return Segment(entry.id, int(entry.tags["first"]), int(entry.tags["last"]))
+    pieces = []
+    for tag, size in entry.tags.items():
+        if tag.startswith(PIECE_TAG):
+            name, _, offset = tag.removeprefix(PIECE_TAG).rpartition("@")
+            pieces.append(Piece(name, int(offset), int(size)))
+    has_all_tags = entry.tags.get("pieces") == str(len(pieces))
+    return Segment(entry.id, int(entry.tags["first"]), int(entry.tags["last"]), tuple(pieces) if has_all_tags else None)
 
 
 def _patience(size: int) -> float:

@@ -21,9 +21,9 @@ from topologies.data.scratch_content import AOF_MANIFEST, FilesOnVolume
 from topologies.util.progress import Report
 
 
-def archived(backups: StackBackups) -> dict[str, list[NodeArchive]]:
+def archived(backups: StackBackups, report: Report = lambda _: None) -> dict[str, list[NodeArchive]]:
     """The node archives of all stacks with this name, by owner id, this stack's first."""
-    found = run_job(backups, ListArchives())
+    found = run_job(backups, ListArchives(), report)
     return dict(sorted(found.items(), key=lambda one: one[0] != backups.owner))
 
 
@@ -35,7 +35,7 @@ def extracted_moment(
 
     Of several stacks with this name, `owner` says which one is meant; by default see `choose_archive`.
     """
-    known = archived(backups)
+    known = archived(backups, report)
     owner = choose_archive(known, backups.owner, at) if owner is None else owner
     if known and owner != backups.owner:
         report(f"reading the archive of another stack called {backups.stack} (owner {owner or 'unknown'})")

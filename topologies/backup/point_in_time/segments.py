@@ -31,11 +31,15 @@ class Piece:
 
 @dataclass(frozen=True)
 class Segment:
-    """The repository's entry for the uploads numbered `first` to `last`. The two are equal unless it was merged."""
+    """The repository's entry for the uploads numbered `first` to `last`. The two are equal unless it was merged.
+
+    `pieces` is what it holds, according to its tags. Releases up to 0.9 wrote that only into the segment itself.
+    """
 
     entry: str
     first: int
     last: int
+    pieces: tuple[Piece, ...] | None = field(default=None, compare=False)
 
     @property
     def level(self) -> int:

@@ -14,6 +14,7 @@ from pathlib import Path
 from topologies.backup.point_in_time.aof_copier import annotations_of, increment_of, read_archive
 from topologies.backup.point_in_time.aof_scanner import UNREAD, Annotations, scan
 from topologies.backup.point_in_time.archive_repository import ArchiveRepository
+from topologies.backup.point_in_time.missing_pieces import describe_missing, missing_files, without_files
 from topologies.backup.point_in_time.restore_plan import Increment, NodeArchive, obsolete, restorable
 from topologies.backup.point_in_time.segments import (
     FANOUT,
@@ -35,6 +36,8 @@ IDLE_SECONDS = 30.0
 SPOOL_SECONDS = 3600.0
 """How long stored files stay on the volume: segments are merged from them."""
 PRUNE_SECONDS = 3600.0
+LISTING_SECONDS = 60.0
+"""How often the index is compared with the entries of the repository."""
 
 
 class Uploader:
@@ -55,17 +58,35 @@ class Uploader:
         self._stored_at = self._pruned_at = time.monotonic()
         self._slow = slow
         self._tidying_failed = False
+        self._listed_at = time.monotonic()
+        self._missing = self._missing_files()
 
     def step(self) -> bool:
         """Store what is new; returns whether there is more."""
+        if time.monotonic() - self._listed_at > LISTING_SECONDS:
+            self.look_for_losses()
         found, pieces, whole = self._collect()
         is_news = bool(pieces) or any(_differ(one, self.index.archives.get(folder)) for folder, one in found.items())
         if is_news or time.monotonic() - self._stored_at > IDLE_SECONDS:
             self._add(found, pieces)
-            self.current_until = (self.restorable() or (0, -1))[1] + 1.0
-        elif self.restorable():
+            self.current_until = self._restorable_until()
+        elif self._is_restorable_to_its_end():
             self.current_until = max(self.current_until, self._covered(found.values()))
         return not whole
+
+    def look_for_losses(self) -> None:
+        """Find the files that the repository has lost, unless a base is just being stored."""
+        if not self._slow.acquire(blocking=False):
+            return
+        try:
+            self._store.list_entries()
+            self._listed_at = time.monotonic()
+            missing = self._missing_files()
+        finally:
+            self._slow.release()
+        if missing != self._missing:
+            self._missing = missing
+            self.current_until = self._restorable_until()
 
     def tidy(self) -> None:
         """Remove what is not needed any more, unless a base is just being stored."""
@@ -109,12 +130,13 @@ class Uploader:
 
     def restorable(self) -> tuple[int, int] | None:
         """The first and last second of the latest period that can be restored."""
-        found = restorable(one for one in self.index.archives.values() if one.node in self._shards)
+        found = restorable(without_files(self._own_archives(), self._missing))
         return found[-1] if found else None
 
     def problems(self) -> list[str]:
-        """Nodes whose newest files cannot be cut at a second, one sentence each."""
-        return [
+        """Lost files, and nodes whose newest files cannot be cut at a second."""
+        lost = [describe_missing(self._missing)] if self._missing else []
+        return lost + [
             f"what {node} wrote after second {archive.increments[-1].last} cannot be restored until its next rewrite: its file "
             "is damaged, or has no times (aof-timestamp-enabled)"
             for node, archive in self._newest().items()
@@ -122,6 +144,22 @@ class Uploader:
         ]
 
     # ---- steps ------------------------------------------------------------------------------------------------------
+
+    def _missing_files(self) -> list[str]:
+        # Reading the segments of earlier releases would hold up the archive. `backup check` does that.
+        return missing_files(self.index, self._store.segments, self._store.bases, lambda segment: segment.pieces)
+
+    def _own_archives(self) -> list[NodeArchive]:
+        return [archive for archive in self.index.archives.values() if archive.node in self._shards]
+
+    def _restorable_until(self) -> float:
+        period = self.restorable()
+        return period[1] + 1.0 if period else 0.0
+
+    def _is_restorable_to_its_end(self) -> bool:
+        """Whether the last second that the index promises can be restored."""
+        period = self.restorable()
+        return period is not None and period[1] == restorable(self._own_archives())[-1][1]
 
     def _collect(self) -> tuple[dict[str, NodeArchive], list[Piece], bool]:
         """What the archives will be once the pieces are stored, by folder; and whether there is nothing beyond them."""

@@ -1,1 +1,1 @@
-"""The restic repository: its catalogue, manifests, retention and maintenance."""
+"""The restic repository: its catalogue, manifests, retention, verification and checks."""

@@ -1,9 +1,10 @@
 """Which backups a repository holds, according to the tags of its entries. Pure."""
 
 from collections.abc import Collection, Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 
+from topologies.backup.repository.manifest import time_of_id
 from topologies.backup.repository.restic import RepositoryEntry
 from topologies.errors import CheckFailed, InvalidInput
 from topologies.remedies import Remedy, advised
@@ -33,7 +34,8 @@ class BackupEntry:
     times of the last attempt if it passed; `refuted` is the time of the last verification if it failed. `manifest`, `digest` and
     `snapshots` are entry ids. `owner` is the stack's owner id; earlier releases stored none. `is_suspect`: it is far smaller than
     the last trusted backup and has not been accepted; None without a verdict (`suspect_backups.py`). `has_failed_data`: the last
-    verification failed in its DATA_STEP. Accepting the backup lifts such a failure.
+    verification failed in its DATA_STEP. Accepting the backup lifts such a failure. A complete backup has no `manifest` if the
+    repository has lost it.
     """
 
     id: str
@@ -107,6 +109,16 @@ def _entry(identity: str, stack: str, group: list[RepositoryEntry]) -> BackupEnt
         is_suspect=False if acceptance else {"yes": True, "no": False}.get(verdict),
         has_failed_data=has_failed_data,
     )
+
+
+def with_lost(known: Iterable[BackupEntry], stored: Iterable[str], stack: str, owner: str) -> list[BackupEntry]:
+    """Add the `stored` backups whose manifest is gone. They must not pass for interrupted runs, nor leave `latest` to another."""
+    by_id = {entry.id: entry for entry in known}
+    for name in stored:
+        entry = by_id.get(name) or BackupEntry(name, stack, "unfinished", time_of_id(name), None, (), owner=owner)
+        if entry.manifest is None:
+            by_id[name] = replace(entry, state="complete", verified=None, rehearsed=None)
+    return [by_id[name] for name in sorted(by_id)]
 
 
 def made_by(owners: Collection[str], known: Iterable[BackupEntry]) -> list[BackupEntry]:

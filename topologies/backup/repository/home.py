@@ -1,12 +1,13 @@
 """The folder on a stack's backup volume that outlives jobs: password, secrets, notes, restic's cache, and the lock of jobs."""
 
 import contextlib
+import fcntl
 import itertools
 import json
 import os
 import secrets
 import time
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Any
 
@@ -22,6 +23,8 @@ BEGUN = "begun"
 """Note: a backup or a prune has begun and not ended well, so it may have left data in the repository."""
 IMPORTED = "imported"
 """Note: the password came from another machine, with an exported key."""
+STORED = "stored"
+"""Note: the backups that were made and not pruned, with their `backup.repository`. A repository cannot tell what it has lost."""
 PASSWORD = "password"  # noqa: S105 - a file's name
 FORMER_PASSWORD = f"{PASSWORD}.former-"
 """The beginning of a file's name; a number follows."""
@@ -37,7 +40,7 @@ ARCHIVE_BEGINS = "archive"
 """What the archive of a new stack locks the repository for."""
 ARCHIVE_BEGINS_SECONDS = 60.0
 ALIVE = Path("/tmp/alive")  # noqa: S108 - the container's own
-"""The agent touches it at each look at the clock. It is gone when the container starts again."""
+"""The agent touches it at each look at the clock, and while data moves. It is gone when the container starts again."""
 SECRET_NAMES = (
     "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN", "AWS_DEFAULT_REGION", "RESTIC_REST_USERNAME",
     "RESTIC_REST_PASSWORD", "AZURE_ACCOUNT_NAME", "AZURE_ACCOUNT_KEY", "GOOGLE_PROJECT_ID", "B2_ACCOUNT_ID", "B2_ACCOUNT_KEY",
@@ -116,7 +119,28 @@ class BackupHome:
 
     def note(self, **what: object) -> None:
         """Add to the notes of jobs."""
-        self.write(STATUS, json.dumps({**self.status(), **what}))
+        with self.changed_status() as status:
+            status.update(what)
+
+    @contextlib.contextmanager
+    def changed_status(self) -> Iterator[dict[str, Any]]:
+        """The notes of jobs, to be changed within the context. Jobs that do not hold the lock write notes, too."""
+        with (self.folder / f"{STATUS}.lock").open("a") as file:
+            fcntl.flock(file, fcntl.LOCK_EX)
+            status = self.status()
+            yield status
+            self.write(STATUS, json.dumps(status))
+
+    def stored_backups(self, repository: str) -> list[str]:
+        """The backups that this `backup.repository` must hold."""
+        status = self.status()
+        if stored := status.get(STORED):
+            return list(stored["backups"]) if stored["repository"] == repository else []
+        newest = status.get("last_success")  # releases up to 0.9 noted no others
+        return [newest["id"]] if newest and status.get("repository") == repository else []
+
+    def note_stored(self, repository: str, backups: Iterable[str]) -> None:
+        self.note(**{STORED: {"repository": repository, "backups": sorted(set(backups))}})
 
     def note_restore(self, backup: str) -> None:
         """Note that a backup is restored now, so that it is not pruned for a while."""

@@ -37,13 +37,9 @@ wake a writer whose full pipe is enlarged."""
 HOST = "redis-topologies"
 SSH_KEY, SSH_KNOWN_HOSTS = "ssh_key", "ssh_known_hosts"
 """Files beside the password file, for SFTP. A host with an unknown key is refused."""
-DAMAGE = ("ciphertext verification failed", "does not match", "hash does not match", "invalid data", "not found in repository",
-          "contains errors", "not referenced", "unexpected EOF", "size does not match", "is corrupt", "wrong data",
-          "has errors", "is damaged and must be repaired")  # fmt: skip
-
-AWAY = ("connection refused", "connection reset", "broken pipe", "i/o timeout", "no such host", "no route to host",
-        "network is unreachable", "deadline exceeded")  # fmt: skip
-"""Connection errors. They truncate replies, which must not be mistaken for damage."""
+READING = ("dump", "check")
+"""Commands whose failure means damage if the repository answers."""
+INTERRUPTED = 130
 _CHATTER = ("repository ", "created new cache", "using temporary", "The repository contains damaged", "These damaged files",
             "Damaged pack files", "restic repair", "Fatal: repository contains errors")  # fmt: skip
 """Lines of restic's output to omit from errors. They include its advice to repair, because a repair discards data."""
@@ -116,6 +112,13 @@ class Repository:
         except NoRepository:
             return False
         return True
+
+    def answers(self) -> bool:
+        """Whether the repository can be opened right now."""
+        try:
+            return self.without_cache().exists()
+        except ToolkitError:
+            return False
 
     def is_laid_out(self) -> bool:
         """Whether a local folder holds a repository."""
@@ -253,7 +256,11 @@ class Repository:
         return ["--option", f"sftp.args={options} -o ConnectTimeout={REACH_SECONDS / 2:.0f}"]
 
     def explain(self, code: int, output: str, doing: str) -> ToolkitError:
-        """The error to raise for a failure of restic."""
+        """The error to raise for a failure of restic.
+
+        CheckFailed means damage: restic has run to its end without delivering, although the repository answers. Its wording
+        does not count, because it differs with each kind of repository and of damage.
+        """
         errors = self._as_user_knows("; ".join(_errors_in(output))) or f"code {code}"
         if code == NO_REPOSITORY:
             return NoRepository(f"there is no backup repository at {self.place} yet", Remedy.CREATE_BACKUP())
@@ -272,8 +279,8 @@ class Repository:
             prune = advised("some room", Remedy.PRUNE_BACKUPS(when="to delete backups that have expired"))
             cure = "a few megabytes there by other means" if doing in ("forget", "prune") else prune
             return Unreachable(f"the repository at {self.place} is full; free ", cure)
-        is_away = any(mark in errors.lower() for mark in AWAY)
-        if doing in ("check", "dump") and not is_away and any(mark in errors for mark in DAMAGE):
+        was_stopped = code < 0 or code == INTERRUPTED
+        if doing in READING and not was_stopped and self.answers():
             return CheckFailed(f"the repository at {self.place} is damaged: {errors}")
         if "permission denied" in errors.lower() and self.location.startswith("/"):
             errors += (

@@ -1,4 +1,4 @@
-"""Decides which backups are kept, and why. Pure; `maintenance.prune` carries it out.
+"""Decides which backups are kept, and why. Pure; `pruning.py` carries it out.
 
 The rules are restic's: the last backup of each hour, day, ISO week and month counts, for as many of these as have one. In
 addition the newest complete backup, the last verified one and those that were restored lately always stay. Damaged backups count

@@ -155,7 +155,9 @@ class CorruptBackup(LoseData):
         if not self._damage.is_done:
             return super().heal()
         self._damage.flip()  # first: the restore may fail
-        return f"the flipped bit was flipped back; {super().heal()}"
+        restored = super().heal()
+        run_script(origin_of(self.access), "backup", "verify", self._damaged_backup, "--no-digest")  # else `status` stays red
+        return f"the flipped bit was flipped back; {restored}"
 
 
 def describe_restore(restored: Any) -> str:

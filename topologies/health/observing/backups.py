@@ -22,8 +22,13 @@ def may_have_backups(inventory: Inventory) -> bool:
     settings = inventory.declared.backup
     if settings.needs_agent or settings.repository != VOLUME:
         return True
+    return has_backup_home(inventory.stack) is not False
+
+
+def has_backup_home(stack: str) -> bool | None:
+    """Whether a backup command has ever run for this stack on this Docker engine; None if the engine does not say."""
     try:
-        return has_volume(docker_client(LOCAL_HOST, DOCKER_SECONDS), BACKUP_HOME.format(stack=inventory.stack))
+        return has_volume(docker_client(LOCAL_HOST, DOCKER_SECONDS), BACKUP_HOME.format(stack=stack))
     except (Unreachable, DockerException, OSError) as error:
-        log.info("whether stack %s has backups is unknown: %s", inventory.stack, error)
-        return True
+        log.info("whether stack %s has backups is unknown: %s", stack, error)
+        return None
