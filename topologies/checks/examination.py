@@ -6,7 +6,7 @@
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 
-from topologies.docker.volumes.kept_files import REVIEW_SECONDS, list_kept_files
+from topologies.docker.volumes.kept_files import list_kept_files
 from topologies.errors import ToolkitError
 from topologies.health.diagnosing.problem_types import UnassignedSlots
 from topologies.health.diagnosing.problems import find_problems
@@ -16,9 +16,10 @@ from topologies.health.observing.drill_marks import find_drill_marks
 from topologies.health.observing.facts import Facts
 from topologies.health.observing.observation import Observation, observe_fleet
 from topologies.health.observing.slots import cluster_slots
+from topologies.health.observing.unmerged_writes import new_links
 from topologies.operations.reshard.journal import Journal
 from topologies.servers.hidden_keys import count_all_keys
-from topologies.servers.node_connections import Fleet, link_age
+from topologies.servers.node_connections import Fleet
 from topologies.spec.checks.standby import can_be_site
 from topologies.stack.inventory import Access
 
@@ -47,13 +48,6 @@ def _with_slot_keys(access: Access, facts: Facts) -> Facts:
     return replace(facts, slots_with_keys=frozenset(slots))
 
 
-def _new_links(fleet: Fleet, observation: Observation) -> dict[str, tuple[str, str]]:
-    """The histories of the replicas whose link is so new that a full sync may just have replaced their files."""
-    links = {node.name: node.replication for node in observation.answering if node.replication and node.replication.link_up}
-    new = [name for name, age in fleet.each(link_age, links).items() if isinstance(age, int) and age < REVIEW_SECONDS]
-    return {name: (links[name].replication_id, links[name].promoted_from) for name in new}
-
-
 def _with_stopped_move(fleet: Fleet, facts: Facts) -> Facts:
     """Read the journal of a whole cluster. In any other, the move could not go on, or its open slots are a problem already."""
     if facts.inventory.topology != "cluster" or find_problems(facts.observation, facts.inventory):
@@ -73,7 +67,7 @@ def gather_all_facts(fleet: Fleet, access: Access, observation: Observation) -> 
     with ThreadPoolExecutor(2) as pool:
         drills = pool.submit(find_drill_marks, inventory)
         answering = [node.name for node in observation.answering]
-        kept = pool.submit(list_kept_files, inventory, answering, _new_links(fleet, observation))
+        kept = pool.submit(list_kept_files, inventory, answering, new_links(fleet, observation))
         facts = _with_stopped_move(fleet, gather_site_facts(fleet, access, observation))
     facts = replace(facts, kept=kept.result().folders, notes=(*facts.notes, *kept.result().warnings))
     facts = replace(facts, abandoned_drills=drills.result().abandoned, notes=(*facts.notes, *drills.result().notes))

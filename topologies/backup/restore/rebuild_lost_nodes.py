@@ -48,7 +48,9 @@ def rebuild(access: Access, backup: str, report: Report, former: Sequence[Slots]
     _start(access, [node for node in inventory.data_nodes if node not in missing])
     if not missing:
         report("no node is missing")
-        prepare_blank_nodes(access, backup, report, former)
+        was_blank = prepare_blank_nodes(access, backup, report, former)
+        if was_blank and "connection" not in origin_of(access).outputs():  # the `up` after a `down` has stopped at these nodes
+            _update_unless_slots_must_move(access)
         return
     _create_closed_volumes(engines, inventory, missing, backup)
     _close_blank_nodes(access, backup, [node.name for node in missing])

@@ -11,6 +11,7 @@ from functools import partial
 
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
 from topologies.health.observing.observation import MIN_REPLICAS, PLACEHOLDER, Observation, observe_fleet
+from topologies.health.observing.unmerged_writes import new_links, unmerged_writes
 from topologies.operations.converge.actions import Action, Addresses, act
 from topologies.operations.converge.containers import regain_control, restore_container_settings, revive_nodes
 from topologies.operations.converge.converge import (
@@ -118,6 +119,8 @@ def _change_topology(access: Access, change: Change, report: Report, check: Chec
             if not change.accept_loss or isinstance(error, DataLost):
                 raise
             report(f"{error!s}\ngoing on all the same: change.accept_loss is set")
+        if present and not change.accept_loss:
+            _require_merged_files(fleet, whole.inventory, present)
         _hand_over(fleet, whole, target, replace(change, leaving=present), report, dismissed)
         if present:
             apply_parameters(fleet, target, "min-replicas-to-write")  # the old value counts the leaving replicas
@@ -130,6 +133,14 @@ def _change_topology(access: Access, change: Change, report: Report, check: Chec
             for node in change.data_nodes:
                 if observation.of(node.name).reachable:
                     _empty_node(leavers.links[node.name], target)
+
+
+def _require_merged_files(fleet: Fleet, inventory: Inventory, leaving: Collection[NodeEntry]) -> None:
+    """The preview has checked this too, but a node that has only now returned has only now kept its files."""
+    observation = observe_fleet(fleet, inventory)
+    running = [node for node in leaving if observation.of(node.name).reachable]
+    if refusal := unmerged_writes(inventory, running, new_links(fleet, observation)):
+        raise CheckFailed(f"stack {inventory.stack} keeps its nodes, because ", refusal)
 
 
 # Sentinels

@@ -14,6 +14,7 @@ from topologies.errors import CheckFailed, Unreachable
 from topologies.health.diagnosing.lost_shards import lost_shards
 from topologies.health.gather import with_volumes
 from topologies.health.observing.observation import Observation, observe_fleet
+from topologies.health.observing.unmerged_writes import unmerged_writes
 from topologies.operations.converge.leaving_nodes import (
     departure,
     quorum_problems,
@@ -118,6 +119,15 @@ def data_refusal(client: docker.DockerClient, state: EngineState, plan: Plan, re
         return None
     losses = (data_loss(observation, present, node.name) for node in present.nodes if node.container in replaced)
     return memory_problem(observation, declared) or databases_problem(observation, declared) or next(filter(None, losses), None)
+
+
+def kept_files_refusal(state: EngineState, plan: Plan, change: ShapeChange, moved_from: Mapping[str, str]) -> Message | None:
+    """Explain why the volumes of nodes that leave, or that move to another host, must stay. None if they may go."""
+    declared = _declared(plan)
+    moving = [declared.node(name).model_copy(update={"docker_host": host}) for name, host in moved_from.items()]
+    running = {(found.docker_host, found.name) for found in state.containers if found.running}
+    nodes = [node for node in (*change.leaving, *moving) if (node.docker_host, node.container) in running]
+    return unmerged_writes(declared, nodes)
 
 
 def unseen_nodes(client: docker.DockerClient, state: EngineState, plan: Plan) -> list[PlannedNode]:

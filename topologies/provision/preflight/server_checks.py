@@ -33,6 +33,8 @@ def check_with_servers(update: Update, clients: Clients) -> None:
     needs_trial = update.replaced or parameter_trial.is_due(plan, update.existing)
     if needs_trial and (refusal := parameter_trial.refusal(client, plan)):
         refuse(plan.stack, refusal)
+    if update.shape_change.leaving or update.moved_from:
+        _require_merged_files(update)
     if update.shape_change.is_needed(plan):
         _require_safe_shape_change(update, client)
 
@@ -76,6 +78,16 @@ def require_fitting_data(update: Update, clients: Clients) -> None:
     for host in update.hosts:
         for problem in stored_data.problems(clients[host.docker_host], host, plan, unseen, update.former_maxmemory):
             refuse(plan.stack, problem)  # at the first one, because each takes a temporary server
+
+
+def _require_merged_files(update: Update) -> None:
+    from topologies.provision.preflight.change_preview import kept_files_refusal  # noqa: PLC0415
+
+    plan = update.plan
+    if plan.spec.change.accept_loss or has_consent(plan.stack):
+        return
+    if refusal := kept_files_refusal(update.existing, plan, update.shape_change, update.moved_from):
+        refuse(plan.stack, refusal)
 
 
 def _require_safe_shape_change(update: Update, client: docker.DockerClient) -> None:

@@ -63,13 +63,10 @@ def with_continuity(args: TopologyArgs, settings: Settings | None = None) -> Top
     record, in_state = _remains(home, stack, args.has_kept_data)
     if kept.CONVERGENCE_TYPE in in_state:  # only its containers were removed; a record is from an earlier `down`
         return args
-    args = replace(args, was_down=record is not None and args.has_volumes)
-    has_other_source = args.plan.spec.restore_from or args.plan.spec.standby_of
-    if record and not (args.has_volumes or has_other_source):  # no refusal: removing the volumes is a way to delete the data
-        pulumi.log.warn(
-            f"the volumes that stack {stack} kept when it went down are gone, so it starts empty, with new passwords. If it has "
-            f"a backup, `{Remedy.RESTORE(stack).command()}` brings that back"
-        )
+    has_other_source = bool(args.plan.spec.restore_from or args.plan.spec.standby_of)
+    args = replace(args, was_down=record is not None and (args.has_volumes or not has_other_source))
+    if record and not (args.has_volumes or has_other_source):
+        pulumi.log.warn(f"the volumes that stack {stack} kept when it went down are gone, so it gets new passwords")
     if args.replacement_order:  # an `up` has failed after it created them
         return args
     has_passwords = kept.CREDENTIALS_TYPE in in_state  # after an interrupted `up` or `down`
