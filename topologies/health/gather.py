@@ -18,6 +18,7 @@ from topologies.health.observing.crashes import recent_crashes
 from topologies.health.observing.drift import settings_drift
 from topologies.health.observing.endpoint_routes import misrouted_endpoints
 from topologies.health.observing.facts import PAUSED, Facts
+from topologies.health.observing.key_counts import with_missing_keys
 from topologies.health.observing.observation import Observation, observe_fleet
 from topologies.health.observing.searches import find_search_blockers
 from topologies.health.observing.sync_loops import find_sync_loops
@@ -35,7 +36,7 @@ REFUSALS = ("NOREPLICAS", "MISCONF")
 def gather_node_facts(fleet: Fleet, access: Access, observation: Observation) -> Facts:
     """Add to an observation what is too slow for a poll: drift, volumes, endpoints and a trial write."""
     inventory, answering = access.inventory, [node.name for node in observation.answering]
-    observation = _with_refusals(fleet, observation)
+    observation = with_missing_keys(fleet, _with_refusals(fleet, observation), inventory)
     with ThreadPoolExecutor(3) as pool:
         crashes = pool.submit(lambda: tuple(recent_crashes(observation, inventory)))
         volumes = pool.submit(with_volumes, observation, inventory, _nodes_to_read(observation, inventory))
@@ -129,7 +130,7 @@ def needs_convergence(access: Access) -> bool:
     `access` may be a planned one, which knows neither the image's id nor the published primary.
     """
     with Fleet(access) as fleet:
-        observation = observe_fleet(fleet, access.inventory)
+        observation = with_missing_keys(fleet, observe_fleet(fleet, access.inventory), access.inventory)
         if find_problems(observation, access.inventory) or settings_drift(fleet, access, observation):
             return True
     if misrouted_endpoints(access, observation):
@@ -141,7 +142,7 @@ def describe_drift(access: Access) -> tuple[str, ...]:
     """Describe each drift in a sentence. If the servers cannot be queried, return that error instead."""
     try:
         with Fleet(access) as fleet:
-            observation = observe_fleet(fleet, access.inventory)
+            observation = with_missing_keys(fleet, observe_fleet(fleet, access.inventory), access.inventory)
             problems = (problem.text for problem in find_problems(observation, access.inventory))
             return (*problems, *map(str, settings_drift(fleet, access, observation)))
     except ToolkitError as error:

@@ -3,6 +3,7 @@
 # copy_view PEER: prints "STATE PEER OFFSET HISTORY keys|empty". HISTORY is its replication id. STATE is one of:
 #   synced   It follows this address, and has been in sync since its start.
 #   stale    It follows this address or nobody, and has not been in sync since its start.
+#            A replica that is known to lack keys (key_counts.sh) counts as stale too.
 #   other    It follows another node.
 #   primary  It follows no node.
 #   silent   It does not answer.
@@ -22,6 +23,9 @@ copy_view() {
                 loading:1 | db[0-9]*) content=keys ;;
             esac
         done
+        if [ "$state" = synced ] && is_marked_incomplete "$peer"; then
+            state=stale
+        fi
         echo "$state $peer $offset $history $content"
     }
 }

@@ -2,6 +2,8 @@
 # This takes about HANDOVER_SECONDS at most, and does not wait for a node that is stopping too.
 # Begin to read at `hand_over`. A DEADLINE is in `seconds`. A step that fails sets `obstacle` to the reason.
 # For the rest of the stop, `successor` is the chosen replica, and `handed_over` is `yes` once it has taken over.
+. "$scripts/held_connection.sh"
+. "$scripts/key_counts.sh"
 HANDOVER_SECONDS=6
 PAUSE_MS=86400000 # until the server ends, however long this script is held up: it must not acknowledge what its successor lacks
 PROMOTION_MS=500  # what must be left of a mandate
@@ -23,7 +25,7 @@ mark_stopping() {
 
 is_stopping() {
     local node="$1"
-    case $(ask admin "$node" "$PORT" CONFIG GET proc-title-template | tail -n 1) in
+    case $(title_of "$node") in
         *" stopping") return 0 ;;
         *"redis-topologies:$STACK/"*) return 1 ;;
     esac
@@ -64,7 +66,7 @@ answering_replicas() {
 # candidate ADDRESS OFFSET: "PRIORITY IS_TEMPORARY OFFSET ADDRESS", or nothing if it must not take over. Only Sentinel has priorities.
 candidate() {
     local address="$1" offset="$2" priority=1
-    if is_stopping "$address"; then
+    if is_stopping "$address" || lacks_keys "$address"; then
         return 0
     fi
     if [ "$TOPOLOGY" = sentinel ]; then
@@ -101,7 +103,7 @@ is_choice_made() {
     fi
     successor=''
     for peer in $SHARD_PEERS; do
-        if follows_me "$peer" && ! is_stopping "$peer"; then
+        if follows_me "$peer" && ! is_stopping "$peer" && ! lacks_keys "$peer"; then
             return 1
         fi
     done
@@ -117,7 +119,7 @@ in_time() {
 
 # A replica is marked too, and before its role is read: if it is promoted at this instant, it hands over in its turn.
 hand_over() {
-    local deadline began_ms answering obstacle
+    local deadline began_ms answering='' obstacle
     deadline=$(($(seconds) + HANDOVER_SECONDS))
     mark_stopping
     finish_switchover "$deadline"
@@ -127,25 +129,23 @@ hand_over() {
     is_primary 127.0.0.1 || return 0
     if ! in_time "$deadline" is_choice_made; then
         say "no replica became ready in $HANDOVER_SECONDS s: stopping without a successor"
-        return 0
-    fi
-    if [ -z "$successor" ]; then
-        say "no replica follows or all are stopping too: stopping without a successor"
-        return 0
-    fi
-    began_ms=$(now_ms)
-    if "hand_over_$TOPOLOGY" "$deadline" "$successor" "$answering"; then
+    elif [ -z "$successor" ]; then
+        say "no replica follows, or all are stopping too or lack keys: stopping without a successor"
+    elif began_ms=$(now_ms) && "hand_over_$TOPOLOGY" "$deadline" "$successor" "$answering"; then
         handed_over=yes
         me CONFIG SET shutdown-timeout 0 >/dev/null # the successor has everything: do not wait for replicas while clients hang here
         say "handed over to $successor in $(($(now_ms) - began_ms)) ms"
+        return 0
     else
         say "stopping without a successor, because $obstacle"
     fi
+    bar_incomplete_replicas "$(printf '%s\n' "$answering" | cut -d ' ' -f 1)"
 }
 
+# The server may have reached maxclients during the pause, and then does not answer.
 has_changed_places() {
     local replica="$1"
-    [ "$(role_of 127.0.0.1)" = slave ] && is_primary "$replica"
+    is_primary "$replica" && ! is_primary 127.0.0.1
 }
 
 has_election_ended() {
@@ -167,17 +167,20 @@ hand_over_cluster() {
 # Sets `last_history` and `last_offset`, which a successor must have, and `replicas` to those that were online.
 # A handover never lifts the pause, because a promotion may succeed without an answer.
 pause_for_successor() {
-    local deadline="$1" replica="$2" info
+    local deadline="$1" replica="$2" info replica_count
     obstacle="$replica did not catch up"
     replicas=$(online_replicas | cut -d ' ' -f 1)
-    [ "$(me CLIENT PAUSE "$PAUSE_MS" WRITE)" = OK ] || return 1
-    info=$(me INFO replication) || return 1
+    info=$(printf '%s\n' "CLIENT PAUSE $PAUSE_MS WRITE" 'INFO replication keyspace' | me) # a second connection might be refused
+    case $info in OK*) ;; *) return 1 ;; esac
     last_history=$(printf '%s\n' "$info" | field master_replid)
     last_offset=$(printf '%s\n' "$info" | field master_repl_offset)
     if [ -z "$last_history" ] || [ -z "$last_offset" ]; then
         return 1
     fi
-    in_time "$deadline" is_synced "$last_history" "$last_offset" "$replica"
+    in_time "$deadline" is_synced "$last_history" "$last_offset" "$replica" || return 1
+    replica_count=$(key_count_of "$replica") || return 1
+    obstacle="$replica lacks keys"
+    ! mark_if_incomplete "$replica" "$replica_count" "$(printf '%s\n' "$info" | read_key_count)"
 }
 
 # have_all_caught_up OFFSET REPLICAS: they are asked themselves, because this node knows their offsets with a delay of up to a second.
@@ -296,18 +299,19 @@ may_succeed() {
 hand_over_replication() {
     local deadline="$1" replica="$2" last_history last_offset replicas quick_replicas slow_replicas
     quick_replicas=$(reply_seconds=0.3; for peer in $SHARD_PEERS; do follows_me "$peer" && echo "$peer"; done)
+    obstacle="the server accepts no connection"
+    hold_connection || return
     pause_for_successor "$deadline" "$replica" || return
     repoint_replicas "$replica" $quick_replicas
     obstacle="$replica was not promoted, or could not save its role"
     # Not `promote`: the successor may stop before it can be asked again, and a transaction would hide a failure to save.
     change "$replica" "$PORT" "may_succeed $last_history $last_offset" 'REPLICAOF NO ONE' 'CONFIG REWRITE' || return
     release_endpoints "$replica"
-    me REPLICAOF "$replica" "$LINK_PORT" >/dev/null
-    me CONFIG REWRITE >/dev/null
-    slow_replicas=$(printf '%s\n' $SHARD_PEERS $replicas | sort -u | grep -vxF "${quick_replicas:-none}") || return 0
-    if [ "$(role_of 127.0.0.1)" = slave ]; then # a replica acknowledges no write
-        me CLIENT UNPAUSE >/dev/null
+    if ! slow_replicas=$(printf '%s\n' $SHARD_PEERS $replicas | sort -u | grep -vxF "${quick_replicas:-none}"); then
+        send_held "REPLICAOF $replica $LINK_PORT" 'CONFIG REWRITE'
+        return 0
     fi
+    follow_and_resume "$replica" # clients must not wait for the slow replicas
     repoint_replicas "$replica" $slow_replicas
 }
 

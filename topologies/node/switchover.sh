@@ -6,7 +6,7 @@
 ASKED=$RUN/asked         # a command has ended the sampler's login, so that this node looks for a request
 SWITCHING=$RUN/switching # writes may be paused
 READY_SECONDS=3          # for sentinels that have not seen the successor since its restart
-UNSETTLED_SECONDS=20     # by then the sentinels have completed a promotion that went astray, or taken it back
+UNSETTLED_SECONDS=20     # by then the sentinels have usually completed a promotion that went astray, or taken it back
 
 # Facts
 
@@ -30,6 +30,7 @@ can_lead_switchover() {
 }
 
 # True when the end of the pause cannot lose a write: this node is a replica, or no other node is or may become primary.
+# A silent node may be primary, so most sentinels must still name this one.
 is_switchover_settled() {
     local peer checked_ms voters
     if [ "$(role_of 127.0.0.1)" = slave ]; then
@@ -42,27 +43,30 @@ is_switchover_settled() {
     done
     checked_ms=$(now_ms)
     voters=$(reply_seconds=1 voter_views nobody)
-    ! is_any_busy "$voters" && is_fresh "$checked_ms"
+    ! is_any_busy "$voters" && is_majority "$(how_many "$voters")" && is_fresh "$checked_ms"
 }
 
 has_no_switchover() { [ ! -e "$SWITCHING" ]; }
 
 # Actions
 
-# switch_over REPLICA: it leaves writes paused if it fails.
+# switch_over REPLICA: if it leaves writes paused, SWITCHING stays, and the watcher runs the job again.
 switch_over() {
-    local successor="$1" history answering began_ms obstacle
-    history=$(me INFO replication | field master_replid)
+    local successor="$1" answering began_ms obstacle
     answering=$(answering_replicas)
     began_ms=$(now_ms)
     if ! hand_over_sentinel $(($(seconds) + HANDOVER_SECONDS)) "$successor" "$answering"; then
         say "the switchover has failed, because $obstacle"
+        resume_writes
         return 0
     fi
     release_endpoints "$successor"
-    # The pause ends before the disk is awaited. Clients that wait here then get READONLY, and ask the sentinels again.
-    change 127.0.0.1 "$PORT" "is_still_primary $history" "REPLICAOF $successor $LINK_PORT" 'CLIENT UNPAUSE' 'CONFIG REWRITE'
-    say "handed over to $successor on request, in $(($(now_ms) - began_ms)) ms"
+    if follow_and_resume "$successor"; then
+        rm -f "$SWITCHING"
+        say "handed over to $successor on request, in $(($(now_ms) - began_ms)) ms"
+    else
+        say "$successor has taken over on request, but this node could not follow it and save that"
+    fi
 }
 
 # take_request CLIENT_ID REPLICA: a request that is left standing makes the command ask a sentinel instead.
@@ -70,6 +74,10 @@ take_request() {
     local client_id="$1" replica="$2" obstacle
     if ! await "$READY_SECONDS" can_lead_switchover "$replica"; then
         say "leaving the switchover to the command, because $obstacle"
+        return 0
+    fi
+    if ! hold_connection; then
+        say "leaving the switchover to the command, because the server accepts no connection"
         return 0
     fi
     # A stop ends the watcher before it looks for this file, so one of the two sees the other.
@@ -81,12 +89,12 @@ take_request() {
     fi
 }
 
-# `yield_to` (links.sh) or the sentinels demote this node if a switchover was cut short after its announcement.
+# It needs the held connection. `yield_to` (links.sh) or the sentinels demote this node if a switchover was cut short after its
+# announcement.
 resume_writes() {
     if ! await "$UNSETTLED_SECONDS" is_switchover_settled; then
-        say "ending the pause of writes after $UNSETTLED_SECONDS s, although another node may be primary"
-    fi
-    if [ "$(me CLIENT UNPAUSE)" = OK ]; then
+        say "writes stay paused, because another node may be primary"
+    elif send_held 'CLIENT UNPAUSE'; then
         rm -f "$SWITCHING"
     fi
 }
@@ -94,12 +102,13 @@ resume_writes() {
 serve_switchover() {
     local request
     rm -f "$ASKED"
-    request=$(find_request)
-    if [ -n "$request" ] && has_no_switchover; then
-        take_request "${request% *}" "${request#* }"
-    fi
     if [ -e "$SWITCHING" ]; then
-        resume_writes
+        hold_connection && resume_writes
+        return 0
+    fi
+    request=$(find_request)
+    if [ -n "$request" ]; then
+        take_request "${request% *}" "${request#* }"
     fi
 }
 

@@ -12,24 +12,27 @@ from dataclasses import dataclass
 
 from topologies.errors import CheckFailed, ToolkitError, Unreachable, UsageError
 from topologies.health.diagnosing.preconditions import require_promotable
+from topologies.health.observing.key_counts import least_missing
 from topologies.health.observing.observation import Observation, observe_fleet, observe_stack
 from topologies.operations.converge.converge import reach_shape
 from topologies.operations.converge.hand_back import sole_primary
+from topologies.operations.converge.incomplete_replicas import full_sync_commands
 from topologies.operations.converge.sentinels import decide_sentinels
 from topologies.operations.converge.standby_links import await_links, give_way
 from topologies.operations.converge.standby_roles import demote, out_of_standby, send
+from topologies.operations.role_changes import CATCH_UP_SECONDS, CONFIRM_SECONDS, POLL_SECONDS
 from topologies.operations.standby.compatibility import require_compatible
 from topologies.operations.standby.record import Record, best_copy, knowing_last_promotion, recorded_site
 from topologies.operations.standby.site import Site, answering, foreign_source, is_other_site_up, other_site
 from topologies.operations.standby.source import Source
 from topologies.operations.standby.two_primaries import TwoPrimaries, claim_of
-from topologies.operations.switchover import CATCH_UP_SECONDS, CONFIRM_SECONDS, POLL_SECONDS
 from topologies.remedies import Advice, Message, Remedy, advised
 from topologies.servers.node_connections import Command, Fleet, Link
-from topologies.servers.replies import Replication, server_info, text
+from topologies.servers.replies import Replication, ServerInfo, server_info, text
 from topologies.stack.inventory import Access
 from topologies.stack.lock import SWITCHOVER
 from topologies.stack.stack import locks_of
+from topologies.util.plural import plural
 from topologies.util.progress import Report
 from topologies.util.waiting import retry, wait_until
 
@@ -173,7 +176,7 @@ def _drain(source: Source, successor: Link, stack: str) -> float:
             undo.callback(source.ask, address, "CLIENT", "UNPAUSE")
             source.ask(address, "CLIENT", "PAUSE", FENCE_SECONDS * 1000, "WRITE")
             if address == primary:
-                _catch_up(successor, source.info(primary).replication, PAUSED_SECONDS, unchanged)
+                _catch_up_with_paused(successor, source.info(primary), unchanged)
         if list(source.primaries(needs_all_nodes=True)) != [primary]:
             raise CheckFailed("the source has just failed over. ", unchanged)
         undo.pop_all()
@@ -283,7 +286,7 @@ def _swap(new: _Side, old: _Side, primary: str, theirs: Mapping[str, Record]) ->
         old.site.forget(old.nodes, "forced", "fence")
         began = time.monotonic()
         with _paused(source):
-            _catch_up(successor, _replication(source), PAUSED_SECONDS, unchanged)
+            _catch_up_with_paused(successor, _info(source), unchanged)
             _refuse_writes(old)
     else:
         _refuse_writes(old)
@@ -310,8 +313,25 @@ def _paused(primary: Link) -> Iterator[None]:
             log.warning("the pause will end by itself: %s", error)
 
 
+def _info(link: Link) -> ServerInfo:
+    return server_info(text(link.ask("INFO", "server", "replication", "keyspace")))
+
+
 def _replication(link: Link) -> Replication:
-    return server_info(text(link.ask("INFO", "server", "replication"))).replication
+    return _info(link).replication
+
+
+def _catch_up_with_paused(successor: Link, source: ServerInfo, unchanged: Message) -> None:
+    """Raises CheckFailed, also if `successor` lacks keys. `up` does not compare the two sites, so this starts its full sync."""
+    _catch_up(successor, source.replication, PAUSED_SECONDS, unchanged)
+    copy = _info(successor)
+    if missing := least_missing(source, copy):
+        successor.ask_all(full_sync_commands(copy.replication))
+        raise CheckFailed(
+            f"{successor.node.name} lacks {plural(missing, 'key')}, and copies the other site again. Run this command again when "
+            "it is in sync; ",
+            unchanged,
+        )
 
 
 def _catch_up(follower: Link, goal: Replication, seconds: float, remedy: str | Message) -> None:

@@ -5,18 +5,16 @@ supervisor does it, as before a stop. Where it cannot, one sentinel is asked onc
 does not pause the old primary, and asking a second sentinel promotes a second replica.
 """
 
-import logging
 import math
 import time
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import ExitStack, contextmanager
+from contextlib import suppress
 from dataclasses import dataclass, replace
 
-from topologies.endpoint.handover import release_endpoints
-from topologies.errors import CheckFailed, InvalidInput, ToolkitError, Undetermined, Unreachable, UsageError
+from topologies.errors import CheckFailed, InvalidInput, Unreachable, UsageError
 from topologies.health.diagnosing.cluster_problems import can_elect
 from topologies.health.diagnosing.copies import describe_stale, newest_first
 from topologies.health.diagnosing.preconditions import require_no_crowded_node, require_promoter, sentinels_that_know
+from topologies.health.observing.key_counts import with_missing_keys
 from topologies.health.observing.observation import (
     MIN_REPLICAS,
     NOBODY_HAS,
@@ -27,44 +25,38 @@ from topologies.health.observing.observation import (
 )
 from topologies.health.observing.shards import live_shard_of, live_shards
 from topologies.health.observing.slots import cluster_slots
+from topologies.operations.role_changes import (
+    CATCH_UP_SECONDS,
+    CONFIRM_SECONDS,
+    POLL_SECONDS,
+    Switch,
+    await_in_sync,
+    await_step,
+    confirm,
+    demote,
+    first_refusal,
+    follow,
+    incomplete_successor,
+    pause_writes,
+    resume_writes,
+    role_of,
+)
+from topologies.operations.sentinel_failover import promote_by_sentinel
 from topologies.remedies import Remedy
 from topologies.servers.elections import election_seconds, has_recent_election
-from topologies.servers.node_connections import Command, Fleet, Link
-from topologies.servers.replies import Replication, items, pairs, sentinel_entry, text
+from topologies.servers.incomplete_mark import marked_keys
+from topologies.servers.node_connections import Fleet, title_of
+from topologies.servers.replies import pairs, text
 from topologies.servers.replies import role as parse_role
-from topologies.servers.server_connection import Refused, TimedOut
+from topologies.servers.server_connection import Refused
 from topologies.servers.switchover_request import request_switchover
-from topologies.stack.inventory import Access, Inventory, NodeEntry, SentinelSettings, Topology
+from topologies.stack.inventory import Access, Inventory, NodeEntry, Topology
+from topologies.util.plural import plural
 from topologies.util.progress import Report
 from topologies.util.waiting import Deadline, wait_until
 
-POLL_SECONDS = 0.004
 KEEP_UP_SECONDS = 1.0
 """Once one replica has kept up, the others get this long."""
-CATCH_UP_SECONDS = 5.0
-CONFIRM_SECONDS = 15.0
-BARRED, PREFERRED, ORDINARY = "0", "1", "100"
-"""replica-priority: sentinels promote the lowest number, but never 0; 100 is the server's default."""
-
-log = logging.getLogger(__name__)
-
-
-@dataclass(frozen=True)
-class Switch:
-    """The plan: `to` becomes primary of `shard`. `old` is its primary now; None when the shard has none.
-
-    `named`: `to` is certain. Only in a takeover may sentinels choose another replica that is in sync.
-    `stale`: `to` has not been in sync since its start. It counts as named, because sentinels would not choose it.
-    `successors`: the replicas of which one becomes primary.
-    """
-
-    shard: int
-    old: NodeEntry | None
-    to: NodeEntry
-    takeover: bool
-    named: bool = False
-    stale: bool = False
-    successors: tuple[NodeEntry, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -144,6 +136,8 @@ def _unfit(state: NodeState, old: NodeEntry | None) -> str:
         return "it is not a replica"
     if old is not None and link.primary_address != old.address:
         return f"it follows {link.primary_address}, not {old.name}"
+    if state.missing_keys:
+        return f"it lacks at least {plural(state.missing_keys, 'key')} of its primary; `up` lets it copy them"
     return "" if link.link_up else "its link to the primary is down, so it lacks writes; --accept-loss gives them up"
 
 
@@ -161,11 +155,11 @@ def switchover(
     """
     inventory = access.inventory
     with Fleet(access) as fleet:
-        observation = observe_fleet(fleet, inventory)
+        observation = _observe(fleet, inventory)
         observation = _with_volumes(observation, inventory) if takeover else observation
         switch = decide(inventory, observation, shard, to, takeover)
         if not takeover and _outwait_elections(fleet, inventory, observation, switch.shard, report):
-            switch = decide(inventory, observation := observe_fleet(fleet, inventory), shard, to, takeover)
+            switch = decide(inventory, observation := _observe(fleet, inventory), shard, to, takeover)
         switch = _with_successors(fleet, inventory, observation, switch)
         for node in (switch.old, switch.to):
             if node is not None:
@@ -177,12 +171,16 @@ def switchover(
         if inventory.cluster:
             new = _promote_in_cluster(fleet, inventory, switch)
         elif sentinels_that_know(observation, inventory, switch.to.name):
-            new = _promote_by_primary(fleet, switch, report) or _promote_by_sentinel(fleet, inventory, switch)
+            new = _promote_by_primary(fleet, switch, report) or promote_by_sentinel(fleet, inventory, switch)
             _await_sentinels(fleet, inventory, new)
         else:
             _stop_watching(fleet, observation, inventory)
             new = _promote_directly(fleet, inventory, switch)
         return Switched(switch.shard, switch.old.name if switch.old else None, new.name, time.monotonic() - began)
+
+
+def _observe(fleet: Fleet, inventory: Inventory) -> Observation:
+    return with_missing_keys(fleet, observe_fleet(fleet, inventory), inventory)
 
 
 def _with_volumes(observation: Observation, inventory: Inventory) -> Observation:
@@ -209,7 +207,7 @@ def _with_successors(fleet: Fleet, inventory: Inventory, observation: Observatio
     goal = parse_role(fleet.links[old.name].ask("ROLE")).offset
     asked = [switch.to.name] if switch.named else [name for name in replicas if not _unfit(observation.of(name), old)]
     behind = list(map(inventory.node, asked))
-    while behind := [node for node in behind if (role := _role(fleet, node)) is None or role.offset < goal]:
+    while behind := [node for node in behind if (role := role_of(fleet, node)) is None or role.offset < goal]:
         if (len(behind) < len(asked) and deadline.elapsed > KEEP_UP_SECONDS) or not deadline.pause():
             break
     if not (able := [node for node in map(inventory.node, asked) if node not in behind]):
@@ -236,7 +234,7 @@ def _await_sentinels(fleet: Fleet, inventory: Inventory, new: NodeEntry) -> None
         addresses = [answer for answer in answers.values() if isinstance(answer, list)]
         return any(inventory.at(text(host), int(text(port))) == new for host, port in addresses)
 
-    _await(is_named, CONFIRM_SECONDS, f"a sentinel that names {new.name}")
+    await_step(is_named, CONFIRM_SECONDS, f"a sentinel that names {new.name}")
 
 
 def _outwait_elections(fleet: Fleet, inventory: Inventory, observation: Observation, shard: int, report: Report) -> bool:
@@ -257,46 +255,21 @@ def _outwait_elections(fleet: Fleet, inventory: Inventory, observation: Observat
     return True
 
 
-def _role(fleet: Fleet, node: NodeEntry) -> Replication | None:
-    try:
-        return parse_role(fleet.links[node.name].ask("ROLE"))
-    except ToolkitError:
-        return None
-
-
-def _await(condition: Callable[[], bool], seconds: float, what: str) -> None:
-    remedy = Remedy.STATUS(when="before you try again")
-    wait_until(what, lambda: None if condition() else "not yet", seconds, POLL_SECONDS, error=Undetermined, remedy=remedy)
-
-
-def _is_primary(fleet: Fleet, node: NodeEntry) -> bool:
-    role = _role(fleet, node)
-    return role is not None and role.role == "primary"
-
-
-def _follows(fleet: Fleet, node: NodeEntry, primary: NodeEntry) -> bool:
-    role = _role(fleet, node)
-    return role is not None and role.role == "replica" and role.primary_address == primary.address
-
-
-def _confirm(fleet: Fleet, switch: Switch, new: NodeEntry, seconds: float = CONFIRM_SECONDS) -> NodeEntry:
-    """Wait until the new primary confirms its role, and the old one too unless it is gone."""
-    _await(lambda: _is_primary(fleet, new), seconds, f"{new.name} as primary")
-    old = switch.old
-    if old is not None and not switch.takeover:
-        _await(lambda: _follows(fleet, old, new), seconds, f"{old.name} as replica of {new.name}")
-    return new
-
-
 def _promote_in_cluster(fleet: Fleet, inventory: Inventory, switch: Switch) -> NodeEntry:
     """CLUSTER FAILOVER on the replica; with a dead primary FORCE while a majority can vote, else TAKEOVER."""
     command: tuple[str, ...] = ("CLUSTER", "FAILOVER")
     if switch.takeover:
         command = (*command, "FORCE" if can_elect(cluster_slots(observe_fleet(fleet, inventory), inventory)) else "TAKEOVER")
+    elif switch.old is not None:  # the servers compare only their offsets
+        pause_writes(fleet, switch.old)
+        try:
+            await_in_sync(fleet, switch.old, switch.to)
+        finally:
+            resume_writes(fleet, switch.old)
     _send(fleet, switch.to, *command)
     timeout = inventory.cluster.node_timeout_ms / 1000 if inventory.cluster else 5
     # The server gives a manual failover 5 s; a vote that failed is tried again after 2 * node timeout.
-    return _confirm(fleet, switch, switch.to, math.ceil(5 + 2 * timeout))
+    return confirm(fleet, switch, switch.to, math.ceil(5 + 2 * timeout))
 
 
 def _send(fleet: Fleet, node: NodeEntry, *command: str) -> None:
@@ -304,29 +277,6 @@ def _send(fleet: Fleet, node: NodeEntry, *command: str) -> None:
         fleet.links[node.name].ask(*command)
     except Refused as error:
         raise CheckFailed(f"{node.name} refused {' '.join(command)}: {error}") from None
-
-
-def _pause_writes(fleet: Fleet, old: NodeEntry, milliseconds: int) -> None:
-    fleet.links[old.name].ask("CLIENT", "PAUSE", milliseconds, "WRITE")
-
-
-def _resume_writes(fleet: Fleet, old: NodeEntry) -> None:
-    try:
-        fleet.links[old.name].ask("CLIENT", "UNPAUSE")
-    except ToolkitError:
-        return  # it has stopped or hangs; the pause ends by itself
-
-
-def _await_in_sync(fleet: Fleet, old: NodeEntry, successors: Iterable[NodeEntry]) -> None:
-    """While writes are paused, wait until every possible successor has the primary's offset."""
-    names = tuple(successors)
-
-    def equal() -> bool:
-        source = _role(fleet, old)
-        copies = [_role(fleet, node) for node in names]
-        return source is not None and all(copy is not None and copy.offset >= source.offset for copy in copies)
-
-    _await(equal, CATCH_UP_SECONDS, f"{', '.join(node.name for node in names)} with everything that {old.name} has")
 
 
 def _promote_by_primary(fleet: Fleet, switch: Switch, report: Report) -> NodeEntry | None:
@@ -339,138 +289,17 @@ def _promote_by_primary(fleet: Fleet, switch: Switch, report: Report) -> NodeEnt
         return None
 
     def followed() -> NodeEntry | None:  # sentinels that ignore the supervisor may promote another replica
-        role = _role(fleet, old)
+        role = role_of(fleet, old)
         return fleet.access.inventory.at(role.primary_address or "") if role else None
 
-    _await(lambda: followed() is not None, CONFIRM_SECONDS, f"{old.name} to hand over; its log has the reason")
-    return _confirm(fleet, switch, followed() or switch.to)
+    def has_handed_over() -> bool:
+        with suppress(Unreachable):  # its promotion closes the connection
+            if missing := marked_keys(title_of(fleet.links[switch.to.name])):
+                raise incomplete_successor(old, switch.to, missing)
+        return followed() is not None
 
-
-def _promote_by_sentinel(fleet: Fleet, inventory: Inventory, switch: Switch) -> NodeEntry:
-    """Pause writes, let replicas catch up, ask one sentinel, confirm. A named successor gets the best priority meanwhile."""
-    settings = inventory.sentinel
-    if settings is None:
-        raise InvalidInput(f"the inventory of stack {inventory.stack} has no sentinel settings")
-    link = fleet.links[switch.to.name]
-    old, planned = switch.old, not switch.takeover
-    others = switch.successors
-
-    def has_new_primary() -> bool:
-        return any(_is_primary(fleet, node) for node in others)
-
-    if switch.named:
-        link.ask("CONFIG", "SET", "replica-priority", PREFERRED)
-    try:
-        if switch.named:
-            _await(lambda: _any_knows_priority(fleet, inventory, switch.to), 12, "the sentinels' knowledge of the successor")
-        asked = _sentinels_to_ask(fleet, inventory, switch)
-        if old is not None and planned:
-            _pause_writes(fleet, old, int(CONFIRM_SECONDS * 1000))
-            _await_in_sync(fleet, old, others)
-        if old is None:
-            _fail_over_without_primary(fleet, settings, asked, has_new_primary)
-        else:
-            _ask_one_sentinel(fleet, settings.service, asked)
-            _await(has_new_primary, CONFIRM_SECONDS, "a new primary")
-        new = next(node for node in others if _is_primary(fleet, node))
-        if old is not None:
-            _release_endpoints(fleet, inventory, switch, new)
-            _follow(fleet, old, new)  # sentinels would do so only after four publish periods, about 10 s
-        return _confirm(fleet, switch, new)
-    finally:
-        if old is not None and planned:
-            _resume_writes(fleet, old)
-        if switch.named:
-            is_still_stale = switch.stale and not _is_primary(fleet, switch.to)
-            link.ask("CONFIG", "SET", "replica-priority", BARRED if is_still_stale else ORDINARY)
-
-
-def _fail_over_without_primary(
-    fleet: Fleet, settings: SentinelSettings, asked: Sequence[NodeEntry], has_new_primary: Callable[[], bool]
-) -> None:
-    """The sentinels have been trying by themselves. So an attempt that is running may fail, and they may refuse every replica."""
-    with ExitStack() as meanwhile:
-
-        def has_accepted() -> bool:
-            try:
-                return _ask_one_sentinel(fleet, settings.service, asked)
-            except CheckFailed as error:
-                if "NOGOODSLAVE" not in str(error):
-                    raise
-            meanwhile.enter_context(_accepting_long_outages(fleet.links[asked[0].name], settings))
-            return _ask_one_sentinel(fleet, settings.service, asked[:1])
-
-        _await(lambda: has_new_primary() or has_accepted(), CONFIRM_SECONDS, "the end of the sentinels' own attempt")
-        _await(has_new_primary, CONFIRM_SECONDS, "a new primary")
-
-
-@contextmanager
-def _accepting_long_outages(sentinel: Link, settings: SentinelSettings) -> Iterator[None]:
-    """Raise a sentinel's down-after for a while, so that it promotes a replica whose primary was lost before it could notice.
-
-    It passes over a replica whose link had been down for ten times that setting by then. A restart or `up` sets it back too.
-    """
-    replicas = map(sentinel_entry, items(sentinel.ask("SENTINEL", "REPLICAS", settings.service)))
-    outage_ms = max((replica.number("master-link-down-time") for replica in replicas), default=0)
-    command = ("SENTINEL", "SET", settings.service, "down-after-milliseconds")
-    try:
-        sentinel.ask(*command, settings.down_after_ms + max(outage_ms, 0) // 5)
-        yield
-    finally:
-        sentinel.ask(*command, settings.down_after_ms)
-
-
-def _sentinels_to_ask(fleet: Fleet, inventory: Inventory, switch: Switch) -> list[NodeEntry]:
-    """The reachable sentinels; with a named successor, only those that know its priority.
-
-    They are in reverse order, because clients ask the first sentinel, and a failover's leader is the last to report the new
-    primary.
-    """
-    if not switch.named:
-        return [sentinel for sentinel in reversed(inventory.sentinels) if _answers(fleet, sentinel)]
-    return [sentinel for sentinel in reversed(inventory.sentinels) if _knows_priority(fleet, inventory, sentinel, switch.to)]
-
-
-def _answers(fleet: Fleet, node: NodeEntry) -> bool:
-    try:
-        return fleet.links[node.name].ask("PING") == "PONG"
-    except ToolkitError:
-        return False
-
-
-def _any_knows_priority(fleet: Fleet, inventory: Inventory, node: NodeEntry) -> bool:
-    """Whether some sentinel knows the priority of `node`; they learn it from INFO, every 10 s."""
-    return any(_knows_priority(fleet, inventory, sentinel, node) for sentinel in inventory.sentinels)
-
-
-def _knows_priority(fleet: Fleet, inventory: Inventory, sentinel: NodeEntry, node: NodeEntry) -> bool:
-    service = inventory.sentinel.service if inventory.sentinel else ""
-    try:
-        replies = fleet.links[sentinel.name].ask("SENTINEL", "REPLICAS", service)
-    except ToolkitError:
-        return False
-    entries = [sentinel_entry(reply) for reply in items(replies)]
-    return any(e.address == node.address and not e.is_down and e.fields.get("slave-priority") == PREFERRED for e in entries)
-
-
-def _ask_one_sentinel(fleet: Fleet, service: str, sentinels: Iterable[NodeEntry]) -> bool:
-    """Let exactly one sentinel start the failover. Returns False if it is running one already; then too no other is asked."""
-    reasons = []
-    for sentinel in sentinels:
-        try:
-            fleet.links[sentinel.name].ask("SENTINEL", "FAILOVER", service)
-        except Refused as error:
-            if "INPROG" in str(error):
-                return False
-            reasons.append(f"{sentinel.name}: {error}")
-            continue
-        except TimedOut:
-            return True  # it may have begun, so no other sentinel may be asked
-        except Unreachable as error:
-            reasons.append(str(error))
-            continue
-        return True
-    raise CheckFailed("no sentinel started a failover: " + "; ".join(reasons))
+    await_step(has_handed_over, CONFIRM_SECONDS, f"{old.name} to hand over; its log has the reason")
+    return confirm(fleet, switch, followed() or switch.to)
 
 
 def _promote_directly(fleet: Fleet, inventory: Inventory, switch: Switch) -> NodeEntry:
@@ -483,58 +312,26 @@ def _promote_directly(fleet: Fleet, inventory: Inventory, switch: Switch) -> Nod
     needed = str(pairs(new.ask("CONFIG", "GET", MIN_REPLICAS))[MIN_REPLICAS])
     accept_writes = ("CONFIG", "SET", MIN_REPLICAS, declared_min_replicas(inventory) if needed == str(NOBODY_HAS) else needed)
     refuse_writes = [("CONFIG", "SET", MIN_REPLICAS, NOBODY_HAS)] if old else []
-    if old is not None and not switch.takeover:
-        _pause_writes(fleet, old, int(CONFIRM_SECONDS * 1000))
+    paused = None if switch.takeover else old
+    if paused is not None:
+        pause_writes(fleet, paused)
     try:
-        if old is not None and not switch.takeover:
-            _await_in_sync(fleet, old, [switch.to])
-        if refusal := _first_refusal(new, [*refuse_writes, ("REPLICAOF", "NO", "ONE")]):
+        if paused is not None:
+            await_in_sync(fleet, paused, switch.to)
+        if refusal := first_refusal(new, [*refuse_writes, ("REPLICAOF", "NO", "ONE")]):
             new.ask(*accept_writes)
             raise CheckFailed(f"{switch.to.name} refused its promotion: {refusal}")
-        _release_endpoints(fleet, inventory, switch, switch.to)
-        if old is not None:
-            _follow(fleet, old, switch.to, save=False)  # nobody accepts writes yet, so the disk is not awaited
-        refusal = _first_refusal(new, [accept_writes, ("CONFIG", "REWRITE")])
+        if paused is not None:
+            demote(fleet, inventory, paused, switch.to)  # nobody accepts writes yet, so the disk is not awaited
+        elif old is not None:
+            follow(fleet, old, switch.to)
+        refusal = first_refusal(new, [accept_writes, ("CONFIG", "REWRITE")])
         for node in inventory.data_nodes:
             if node != switch.to:
-                _follow(fleet, node, switch.to)
+                follow(fleet, node, switch.to)
         if refusal:
             raise refusal
     finally:
         if old is not None:
-            _resume_writes(fleet, old)
-    return _confirm(fleet, switch, switch.to)
-
-
-def _first_refusal(link: Link, commands: Sequence[Command]) -> Refused | None:
-    """Send commands in one write, so that the server gets all of them or none, whenever this process dies."""
-    return next((reply for reply in link.try_all(commands) if isinstance(reply, Refused)), None)
-
-
-def _release_endpoints(fleet: Fleet, inventory: Inventory, switch: Switch, new: NodeEntry) -> None:
-    """Move the endpoints off the old primary in a planned switchover.
-
-    A failure is only logged: `new` has been promoted, so the old primary must be demoted in any case.
-    """
-    if not inventory.endpoints or switch.old is None or switch.takeover:
-        return
-    try:
-        release_endpoints(fleet.links[switch.old.name], fleet.links[new.name])
-    except ToolkitError as error:
-        log.warning("clients of the endpoint may be told READONLY for a moment: %s", error)
-
-
-def _follow(fleet: Fleet, node: NodeEntry, primary: NodeEntry, *, save: bool = True) -> None:
-    """Let a node follow `primary`. One that is down or loading learns of it when it starts (topologies/node/role.sh).
-
-    The same write ends the node's pause, because a paused replica applies nothing from its primary.
-    """
-    commands: list[Command] = [("REPLICAOF", primary.address, primary.port), ("CLIENT", "UNPAUSE")]
-    try:
-        link = fleet.links[node.name]
-        link.ensure_ours()
-        refusal = _first_refusal(link, [*commands, ("CONFIG", "REWRITE")] if save else commands)
-    except Unreachable:
-        return
-    if refusal:
-        raise refusal
+            resume_writes(fleet, old)
+    return confirm(fleet, switch, switch.to)

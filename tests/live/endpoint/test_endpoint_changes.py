@@ -68,7 +68,7 @@ def test_an_endpoint_is_added_and_follows_the_changes_of_its_stack(make):
 
 @pytest.mark.parametrize("is_demoted", [False, True], ids=["two primaries", "after the demotion"])
 def test_up_ends_a_switchover_that_died_and_loses_nothing(stack, monkeypatch, is_demoted):
-    access, demote = stack.access(), switchover._follow
+    access, demote = stack.access(), switchover.demote
     (name,) = {"node-1", "node-2"} - {primary_of(access)}
 
     def die(*arguments, **options):
@@ -76,7 +76,7 @@ def test_up_ends_a_switchover_that_died_and_loses_nothing(stack, monkeypatch, is
             demote(*arguments, **options)
         raise SystemExit
 
-    monkeypatch.setattr(switchover, "_follow", die)
+    monkeypatch.setattr(switchover, "demote", die)
     with Writers(stack) as writers, Fleet(access) as fleet:
         writers.go_on()
         client_of(stack).set("brief", 1, px=500)

@@ -141,6 +141,8 @@ class Run:
         stack, (address, *words) = self.stack, step.words
         server = stack.own if address == NOBODY else stack.servers.get(address)
         self._has_asked_others |= step.kind == "request" and address != NOBODY
+        if server and step.kind in ("request", "batch", "connect") and not stack.accepts_connections(server):
+            return ""
         match step.kind:
             case "serve":
                 self._server_pid, self._has_asked_others = step.pid, False
@@ -149,7 +151,7 @@ class Run:
                 return stack.ask(address, words)
             case "batch":
                 return "".join(stack.ask(address, line.split()) for line in words)
-            case "connect" if server.answers:
+            case "connect":
                 server.clients[step.pid] = words[0].split()[-1]
             case "commit" if server.answers and server.clients.pop(step.pid, None):
                 replies = [stack.ask(address, line.split()) for line in words]
@@ -197,7 +199,7 @@ class Run:
                 stack.servers[step.words[0]].clients.pop(step.pid, None)
             if "SENTINEL FAILOVER" in str(step) and step is not done:
                 step.kind = "lost"
-            if step.kind == "request" and step.words[1:] == ["CLIENT", "UNPAUSE"] and step is not done:
+            if step.words[1:] in (["CLIENT", "UNPAUSE"], ["CLIENT UNPAUSE"]) and step is not done:
                 own.has_stalled = True  # as if it had stalled an instant later
         own.is_frozen = True
         stack.advance(FREEZE_MS)

@@ -11,13 +11,14 @@ from tests.unit.observations import inventory_of, observed, sentinel, server
 from topologies.errors import CheckFailed, Undetermined, Unreachable
 from topologies.health.observing.observation import NodeState
 from topologies.operations import switchover
+from topologies.operations.sentinel_failover import PREFERRED
 from topologies.paths import NODE_SCRIPTS
 from topologies.servers.replies import role
 from topologies.servers.server_connection import Refused, TimedOut
 from topologies.stack.inventory import Access, Credentials
 from topologies.util import waiting
 
-PRIMARY, OFFSET = "node-1", 100
+PRIMARY, OFFSET, KEYS = "node-1", 100, 1000
 DOWN, NO_ANSWER = "down", "no answer"
 SHELL = r"""
 command() { echo client; } # nothing is looked for on this machine
@@ -30,7 +31,12 @@ call() { # one at a time
     rmdir turn
     [ -z "$reply" ] || printf '%b\n' "$reply"
 }
-ask() { to=$2; shift 3; [ "$to" != 127.0.0.1 ] || to=$ADDRESS; call "$to" "$@"; }
+ask() {
+    to=$2; shift 3; [ "$to" != 127.0.0.1 ] || to=$ADDRESS
+    if [ $# -gt 0 ]; then call "$to" "$@"; else while read -r line; do call "$to" $line; done; fi
+}
+hold_connection() { :; }
+send_held() { for command; do me $command >/dev/null; done; }
 change() { $3 "$1" && to=$1 && shift 3 && for command; do call "$to" $command >/dev/null; done; }
 voter_view() { [ -z "$(call "$2" PING)" ] || echo "alone $2"; } # so a sentinel is asked
 sleep() { call clock "$1" >/dev/null; }
@@ -48,6 +54,7 @@ class Replica:
     offset: int = OFFSET - 1
     is_stuck: bool = False
     is_down: bool = False
+    keys: int = KEYS
 
 
 @dataclass
@@ -78,7 +85,7 @@ class Shard:
         self.most_writable = max(self.most_writable, len({PRIMARY, *self.replicas} - {*self.follows, *self.refusing}))
         return reply
 
-    def _reply(self, name, *command):
+    def _reply(self, name, *command):  # noqa: PLR0911, PLR0912 - one for each command
         if self.answers.get(name) == DOWN or (name in self.replicas and self.replicas[name].is_down):
             raise Unreachable(f"nothing listens for {name}")
         match tuple(map(str, command)):
@@ -86,6 +93,10 @@ class Shard:
                 return self._role(name)
             case ("INFO", *_):
                 return self._info(name)
+            case ("DBSIZE",):
+                return KEYS
+            case ("EXEC",):
+                return [self._info(name), KEYS]
             case ("CONFIG", "GET", parameter):
                 return [parameter, f"redis-topologies:shop/{name}" if parameter == "proc-title-template" else "0"]
             case ("CONFIG", "SET", "min-replicas-to-write", needed):
@@ -99,7 +110,7 @@ class Shard:
             case ("SENTINEL", "REPLICAS", _):
                 return [self._as_sentinels_see(replica) for replica in self._up()]
             case ("CONFIG", "SET", "replica-priority", priority):
-                self.preferred = name if priority == switchover.PREFERRED else None
+                self.preferred = name if priority == PREFERRED else None
             case ("SENTINEL", "FAILOVER", _):
                 return self._fail_over(name)
         return "PONG" if command == ("PING",) else "OK"
@@ -120,7 +131,7 @@ class Shard:
         return ["ip", self._address(name), "slave-priority", "1" if name == self.preferred else "100"]
 
     def _promote(self, name):
-        self.lost_writes |= self._offset(name) < OFFSET
+        self.lost_writes |= self._offset(name) < OFFSET or self._keys(name) < KEYS
         self.promoted.append(name)
         del self.follows[name]
 
@@ -131,8 +142,10 @@ class Shard:
 
     def _info(self, name):
         lines = ["master_replid:ours", *(f"{kind}_repl_offset:{self._offset(name)}" for kind in ("master", "slave"))]
+        lines += ["redis_version:8.8.0", f"db0:keys={self._keys(name)},expires=0"]
         if name in self.follows:
-            return "\n".join([*lines, "role:slave", f"master_host:{self._address(self.follows[name])}", "slave_priority:100"])
+            link = [f"master_host:{self._address(self.follows[name])}", "master_port:6379", "master_link_status:up"]
+            return "\n".join([*lines, "role:slave", *link, "slave_priority:100"])
         for other in self._up():
             lines.append(f"slave0:ip={self._address(other)},port=6379,state=online,offset={self._offset(other)},lag=0")
         return "\n".join([*lines, "role:master"])
@@ -140,6 +153,9 @@ class Shard:
     def _offset(self, name):
         replica = self.replicas.get(name)
         return OFFSET if replica is None or ((self.is_paused or self.is_awaited) and not replica.is_stuck) else replica.offset
+
+    def _keys(self, name):
+        return self.replicas[name].keys if name in self.replicas else KEYS
 
     def _up(self):
         return [name for name, replica in self.replicas.items() if not replica.is_down]
@@ -185,6 +201,7 @@ def _link(shard, name):
     return SimpleNamespace(
         ask=lambda *command: shard.ask(name, *command),
         try_all=lambda commands: [shard.ask(name, *command) for command in commands],
+        ask_all=lambda commands: [shard.ask(name, *command) for command in commands],
         ensure_ours=lambda: None,
     )
 

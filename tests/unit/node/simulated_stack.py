@@ -39,6 +39,8 @@ class Server:
     has_synced: bool = True
     is_lagging: bool = False
     has_full_disk: bool = False
+    is_full_while_paused: bool = False
+    """Waiting clients take all connections."""
     has_clients: bool = True
     has_stalled: bool = False
     paused_until: int = 0
@@ -120,6 +122,9 @@ class SimulatedStack:
             self._continue_failover()
             self._correct_roles()
         self.now = until
+
+    def accepts_connections(self, server: Server) -> bool:
+        return server.answers and not (server.is_full_while_paused and self.now < server.paused_until)
 
     def takes_writes(self, server: Server) -> bool:
         is_open = server.config.get("min-replicas-to-write", "0") == "0" and "fenced" not in server.config.get("aclfile", "")
@@ -301,6 +306,8 @@ class SimulatedStack:
                 )
             case ["INFO", *_]:
                 return self._info(server)
+            case ["DBSIZE"]:
+                return len(server.writes)
             case ["CONFIG", "GET", *names]:
                 return [word for name in names for word in (name, server.config.get(name, "0"))]
             case ["CONFIG", "SET", name, value]:
@@ -323,7 +330,7 @@ class SimulatedStack:
                 server.clients.clear()
             case ["REPLICAOF" | "FAILOVER", *_] | ["CLUSTER", "FAILOVER", *_]:
                 self._change_role(server, words)
-            case ["MULTI" | "EXEC"] | ["CLIENT", "KILL", *_] | ["LATENCY", _]:
+            case ["MULTI" | "EXEC"] | ["CLIENT", "KILL", *_] | ["LATENCY" | "COMMAND", _]:
                 pass
             case _:
                 return self._ask_member(server.address, words)

@@ -14,6 +14,7 @@ HANDOVER = NODE_SCRIPTS / "handover.sh"
 )
 def test_a_node_that_left_is_emptied_only_without_keys_in_any_database(keyspace: str, is_empty: bool) -> None:
     script = f"""
+scripts=${{0%/*}}
 . "$0"
 field() {{ sed -n "s/^$1://p"; }}
 me() {{ case "$1 $2" in "CONFIG GET") echo "redis-topologies:shop/node-4-1 left" ;; "CLUSTER INFO") echo cluster_known_nodes:1 ;;

@@ -2,7 +2,16 @@
 
 import pytest
 
-from tests.unit.node.simulated_shard import DOWN, NO_ANSWER, PRIMARY, Replica, Shard, hand_over_in_python, hand_over_in_shell
+from tests.unit.node.simulated_shard import (
+    DOWN,
+    KEYS,
+    NO_ANSWER,
+    PRIMARY,
+    Replica,
+    Shard,
+    hand_over_in_python,
+    hand_over_in_shell,
+)
 
 AHEAD, BEHIND, STUCK, GONE = Replica(99), Replica(90), Replica(80, is_stuck=True), Replica(is_down=True)
 ALL_OK = ("OK", "OK", "OK")
@@ -13,6 +22,9 @@ CASES = {
     "a lagging replica does not hold up the successor": ("replication", STUCK, AHEAD, (), "node-3"),
     "a successor that does not catch up is not promoted": ("replication", GONE, STUCK, (), None),
     "without replicas nothing changes": ("replication", GONE, GONE, (), None),
+    "a replica that lacks keys is not promoted": ("replication", GONE, Replica(keys=0), (), None),
+    "nor one whose lack only the pause of writes shows": ("replication", GONE, Replica(50, keys=KEYS - 1), (), None),
+    "nor under Sentinel": ("sentinel", GONE, Replica(50, keys=KEYS - 1), ALL_OK, None),
     "one sentinel is asked": ("sentinel", AHEAD, BEHIND, ALL_OK, "node-2"),
     "sentinels may choose any replica, so all must catch up": ("sentinel", AHEAD, STUCK, ALL_OK, None),
     "a replica that is down need not catch up": ("sentinel", GONE, BEHIND, ALL_OK, "node-3"),

@@ -79,6 +79,14 @@ def lagging(scenario: Callable[[Run], None]) -> Callable[[Run], None]:
     return with_lagging_replica
 
 
+def crowded(scenario: Callable[[Run], None]) -> Callable[[Run], None]:
+    def with_growing_pool(run: Run) -> None:
+        run.stack.own.is_full_while_paused = True
+        scenario(run)
+
+    return with_growing_pool
+
+
 def handover_to_full_disk(run: Run) -> None:
     for server in run.stack.others:
         server.has_full_disk = True
@@ -130,6 +138,9 @@ SCENARIOS = {
     "switchover": Scenario(switchover, "sentinel", "handed over to .*106 on request", undisturbed_outage_ms=1000),
     "switchover unheard": Scenario(unheard(switchover), "sentinel", "on request", undisturbed_outage_ms=ANNOUNCEMENT_MS + 1000),
     "switchover with lag": Scenario(lagging(switchover), "sentinel", "has failed, because .* did not catch up"),
+    "crowded switchover": Scenario(crowded(switchover), "sentinel", "handed over .* on request", undisturbed_outage_ms=1000),
+    "crowded switchover with lag": Scenario(crowded(lagging(switchover)), "sentinel", "did not catch up"),
+    "crowded handover": Scenario(crowded(handover), "replication sentinel", "(?s)handed over.*status 0"),
     "start": Scenario(start_after(1000), ALL, "still primary"),
     "start in a failover": Scenario(start_after(DOWN_AFTER_MS + 200), "sentinel", ""),
     "start replaced": Scenario(start_after(2 * DOWN_AFTER_MS), ALL, ""),
@@ -196,6 +207,7 @@ def test_interrupted_where_another_node_changes(tmp_path, name, topology, fault,
 @pytest.mark.parametrize("fault", [KILL, FREEZE, OTHERS_STOP])
 @pytest.mark.parametrize(("name", "topology"), CASES)
 @pytest.mark.only_with(lambda name, fault: fault != OTHERS_STOP or name == "handover")
+@pytest.mark.only_with(lambda name: "crowded" not in name)  # a job that has lost its connection cannot open another one
 @pytest.mark.only_with(lambda name, fault: fault != KILL or "full disk" not in name)  # the next start must follow that primary
 def test_interrupted_everywhere(tmp_path, name, topology, fault):
     for point in points_of(tmp_path, name, topology, fault=fault):
@@ -217,6 +229,7 @@ def test_writes_return_after_the_job_of_a_switchover_has_died(tmp_path, pattern)
         run.run_until(lambda: any(re.search(pattern, str(step)) for step in run.container.steps.values()))
         run.kill_beside_server("serve_switchover")
         run.tick()
+        run.tick()  # the sentinels may have closed the connection that the first one held
         run.check()
         assert run.stack.own.paused_until <= run.stack.now
 
@@ -277,6 +290,9 @@ GUARDS = {
         Guard("", "PAUSE_MS=6000", "handover", "replication", "lost", FREEZE, "after commit.*NO ONE"),
     "a switchover ends its pause":
         Guard("", "resume_writes() { rm $SWITCHING; }", "switchover with lag", "sentinel", "no single primary"),
+    "a switchover holds its connection":
+        Guard("", "send_held() { printf '%s\\n' \"$@\" | me >/dev/null; }", "crowded switchover with lag", "sentinel",
+              "no single primary"),
     "sentinels are asked only while they name this node":
         Guard("in busy*) return 1 ;; '')", "in '')", "handover unheard", "sentinel", "deposed",
               FREEZE, r"after batch \S+\.5 .* 0 nobody .*#2"),

@@ -18,7 +18,7 @@ PRELUDE = f"""
 PATH=$PWD:$PATH scripts=$0
 STACK=shop NODE=node-1 ADDRESS={ME} PORT=6379 LINK_PORT=6379 TLS_MODE=off PEERS='{SECOND} {THIRD}' SHARD_PEERS=$PEERS
 TOPOLOGY=sentinel RESTART=immediate SENTINELS='' FAILOVER_BOUND_SECONDS={BOUND_SECONDS}
-for script in common data_files role confirm promotion kept_files history replicas newer_copy blank_member
+for script in common data_files role confirm promotion kept_files history replicas key_counts newer_copy blank_member
 do . "$0/$script.sh"; done
 DATA=$PWD/data shared=$PWD HISTORIES=$PWD/data/histories START_ANYWAY=$PWD/data/start-anyway WAITING=$PWD/waiting clock=0
 ask() {{ cat "$2.$4${{5:+.$5}}" 2>/dev/null; }}

@@ -10,7 +10,9 @@ from topologies.commands import switchover as script
 from topologies.commands._command import exit_code
 from topologies.errors import CheckFailed, ExitCode, InvalidInput, UsageError
 from topologies.health.observing.observation import NodeState, Observation
-from topologies.operations.switchover import Switch, Switched, _fail_over_without_primary, decide, describe
+from topologies.operations.role_changes import Switch
+from topologies.operations.sentinel_failover import _fail_over_without_primary
+from topologies.operations.switchover import Switched, decide, describe
 from topologies.servers.replies import Replication
 from topologies.servers.server_connection import Refused
 from topologies.stack.inventory import Access, Credentials

@@ -399,6 +399,7 @@ PRECEDENCE = (
         _each(Remedy.UP, ProblemKind.LAGGING, first="check the network between these nodes"),
         OF_REPLICATION | {ProblemKind.NOT_SERVING},
     ),
+    Rule(_each(Remedy.UP, ProblemKind.MISSING_KEYS)),
     Rule(_replication_login, OF_REPLICATION),
     Rule(_moved_replicas, frozenset({ProblemKind.WRITES_REFUSED})),
     Rule(_each(Remedy.UP, ProblemKind.PERSISTENCE), frozenset({ProblemKind.WRITES_REFUSED})),

@@ -70,6 +70,7 @@ def node_health(observation: Observation, inventory: Inventory, name: str) -> st
         (broken and link is not None and link.sync_in_progress, "synchronising"),
         (broken, "link down"),
         (any(problem.nodes[0] == name for problem in lagging_replicas(observation, inventory)), "lagging"),
+        (node.missing_keys > 0, "lacks keys"),
         (node.cluster is not None and not node.cluster.state_ok, "cluster fail"),
         (view is not None and any(sentinel_view_problems(name, view, inventory, primaries)), "incomplete view"),
     )

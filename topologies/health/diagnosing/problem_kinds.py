@@ -30,6 +30,7 @@ class ProblemKind(StrEnum):
     WRONG_PRIMARY = "wrong_primary"
     LINK_DOWN = "link"
     LAGGING = "lagging"
+    MISSING_KEYS = "missing_keys"
     SYNC_LOOP = "sync_loop"
     SENTINEL_VIEW = "sentinel_view"
     NO_MAJORITY = "no_majority"

@@ -21,6 +21,7 @@ from topologies.health.diagnosing.replication_problems import (
 )
 from topologies.health.observing.observation import NodeState, Observation, closed_reason
 from topologies.stack.inventory import Inventory
+from topologies.util.plural import plural
 
 WORST_FIRST = (StackState.DOWN, StackState.UNKNOWN, StackState.DEGRADED)
 
@@ -80,5 +81,8 @@ def _node_problems(node: NodeState) -> Iterator[Problem]:
         }
         reasons = ", ".join(text for text, is_so in failed.items() if is_so)
         yield PlainProblem(ProblemKind.PERSISTENCE, (node.name,), f"{node.name} cannot persist its data: {reasons}")
+    if node.missing_keys:
+        text = f"{node.name} lacks at least {plural(node.missing_keys, 'key')} of its primary, and a failover would lose them"
+        yield PlainProblem(ProblemKind.MISSING_KEYS, (node.name,), text)
     if node.loading and not node.is_primary:
         yield PlainProblem(ProblemKind.LOADING, (node.name,), f"{node.name} is loading its data")

@@ -13,6 +13,7 @@ from topologies.errors import Busy, NotOurs, ToolkitError, UsageError
 from topologies.health.observing.parameters import NEVER_SECONDS, SYNC_DELAY
 from topologies.remedies import Advice, Message, Remedy, advised, by_hand
 from topologies.servers.closed_for_restore import CHECK, closed_for, is_copied_by_key, is_for_migration
+from topologies.servers.incomplete_mark import marked_keys
 from topologies.servers.node_connections import IDENTITY_PARAMETER, Fleet, Link, LoginRefused, identity_problem
 from topologies.servers.replies import (
     NEVER_SYNCHRONISED,
@@ -133,6 +134,7 @@ class NodeState:
     without slots begins no full sync (topologies/node/blank_member.sh). `volume` is None unless `with_volumes` has read it.
     `was_dropped`: the connection was accepted, and then ended. `timed_out`: it did not answer in time. `refuses_login`: a
     `foreign` server that rejects the stack's password, so it may also be the node itself, with changed users.
+    `missing_keys`: how many keys of its primary a replica lacks at least, by the mark in its `title` or by `with_missing_keys`.
     """
 
     name: str
@@ -152,6 +154,8 @@ class NodeState:
     withholds_copies: bool = False
     volume: "Volume | None" = None
     refuses_login: bool = False
+    title: str = ""
+    missing_keys: int = 0
 
     @property
     def reachable(self) -> bool:
@@ -376,6 +380,8 @@ def _ask_node(link: Link, inventory: Inventory) -> NodeState:
         cluster=view,
         libraries=libraries,
         certificate=link.certificate,
+        title=title,
+        missing_keys=marked_keys(title) if server.replication.link_up else 0,
         withholds_copies=parameters.get(SYNC_DELAY) == NEVER_SECONDS,
     )
 

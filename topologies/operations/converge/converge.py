@@ -13,6 +13,7 @@ from topologies.health.diagnosing.problems import shape_problems
 from topologies.health.gather import try_writes, with_ages
 from topologies.health.observing.data_work import DataWork, SlowAnswers, is_copying
 from topologies.health.observing.drift import settings_drift
+from topologies.health.observing.key_counts import with_missing_keys
 from topologies.health.observing.observation import Observation, observe_fleet
 from topologies.operations.converge.actions import CONFIRMED, Action, Addresses, Decision, Overdue, Wait, act, decision
 from topologies.operations.converge.closed_nodes import align_replicas
@@ -21,6 +22,7 @@ from topologies.operations.converge.encryption import switch_encryption
 from topologies.operations.converge.endpoints import await_endpoints
 from topologies.operations.converge.forgotten_nodes import ForgottenNodes
 from topologies.operations.converge.functions import copy_functions
+from topologies.operations.converge.incomplete_replicas import copy_again
 from topologies.operations.converge.logins import restore_logins_and_addresses, restore_users
 from topologies.operations.converge.looping_replicas import LoopingReplicas
 from topologies.operations.converge.parameters import settle_parameters
@@ -192,6 +194,7 @@ def reach_shape(
     forgotten = ForgottenNodes()
     while True:
         observation = _with_copy_ages(observe_fleet(fleet, inventory), inventory)
+        observation = with_missing_keys(fleet, observation, inventory)
         refuse_strangers(observation)
         check(observation, inventory)
         align_replicas(access, observation, report)
@@ -232,6 +235,8 @@ def decide(
     observation: Observation, inventory: Inventory, overdue: Overdue = frozenset(), gone: Addresses = frozenset()
 ) -> Decision:
     """The next steps for any topology. Pure; raises as the deciding functions of each topology do."""
+    if actions := copy_again(observation):
+        return decision(actions)
     if inventory.topology == "cluster":
         return decide_cluster(observation, inventory, overdue)
     if (standby := decide_standby(observation, inventory)) is not None:

@@ -12,7 +12,7 @@ from topologies.health.diagnosing.preconditions import follow, has_nothing_beyon
 from topologies.health.diagnosing.replication_problems import is_chained
 from topologies.health.observing.observation import MIN_REPLICAS, PRIORITY, NodeState, Observation, declared_min_replicas
 from topologies.operations.converge.actions import CONFIRMED, Action, Decision, Overdue, Wait, decision
-from topologies.operations.switchover import ORDINARY
+from topologies.operations.sentinel_failover import ORDINARY
 from topologies.remedies import Message, advised, joined
 from topologies.stack.inventory import Inventory
 from topologies.util.plural import plural

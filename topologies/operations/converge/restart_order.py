@@ -24,6 +24,7 @@ SENTENCES = {
     "cluster fail": "reports cluster_state:fail",
     "cannot persist": "cannot persist its data",
     "refuses writes": "refuses writes",
+    "lacks keys": "lacks keys of its primary",
 }
 
 

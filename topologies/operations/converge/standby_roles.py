@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from topologies.errors import CheckFailed
 from topologies.health.observing.observation import PLACEHOLDER, PRIORITY, NodeState, Observation
 from topologies.operations.converge.actions import Action, Decision, PasswordOf, Wait, Word, act, decision
-from topologies.operations.switchover import BARRED, ORDINARY
+from topologies.operations.sentinel_failover import BARRED, ORDINARY
 from topologies.plan.config_files import trusted_certificates
 from topologies.servers.node_connections import Fleet
 from topologies.spec.checks.standby import can_be_site

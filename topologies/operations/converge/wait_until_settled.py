@@ -5,6 +5,7 @@ from collections.abc import Callable
 from topologies.docker.containers.node_containers import Containers
 from topologies.health.diagnosing.problems import shape_problems
 from topologies.health.observing.data_work import DataWork, SlowAnswers
+from topologies.health.observing.key_counts import with_missing_keys
 from topologies.health.observing.observation import Observation, observe_fleet
 from topologies.operations.converge.looping_replicas import LoopingReplicas
 from topologies.operations.converge.silent_nodes import SilentNodes
@@ -35,7 +36,7 @@ def await_settled(
     work = DataWork(report)
     slow_answers = SlowAnswers(fleet)
     while True:
-        observation = observe_fleet(fleet, inventory)
+        observation = with_missing_keys(fleet, observe_fleet(fleet, inventory), inventory)
         problem = problem_of(observation)
         if work.advances(slow_answers.added_to(observation)):
             quiet.restart()
