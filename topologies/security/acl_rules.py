@@ -6,11 +6,12 @@ Every user has a generated password. `default` is disabled unless the spec sets 
 
 from collections.abc import Mapping
 
-from topologies.spec.acl_syntax import SENTINEL_CHANNEL, channels_except
+from topologies.spec.acl_syntax import SENTINEL_CHANNEL, channels_except, without_msetex
 from topologies.spec.app_commands import acl_name
 from topologies.spec.engine_versions import release
 from topologies.spec.fields.stack import Spec
 from topologies.spec.search_module import index_commands
+from topologies.spec.server_bugs import MSETEX_IGNORES_SLOTS
 from topologies.spec.user_names import APPLICATION_USER
 
 ASK_CLUSTER = (
@@ -64,6 +65,8 @@ def data_node_rules(spec: Spec) -> dict[str, str]:
     if spec.topology == "sentinel":
         application.append(NOT_TO_SENTINELS)
     rules = {**DATA_NODES, APPLICATION_USER: " ".join(application), **own, **spec.users}
+    if spec.topology == "cluster" and MSETEX_IGNORES_SLOTS.affects(spec.engine.name, spec.engine.exact_version):
+        rules |= {user: without_msetex(rules[user]) for user in (APPLICATION_USER, *spec.users)}
     return rules | {user: spec.engine.uncategorised.complete(rules[user]) for user in (APPLICATION_USER, *spec.users)}
 
 

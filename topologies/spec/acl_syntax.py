@@ -12,6 +12,7 @@ Categories = Mapping[str, AbstractSet[str]]
 SENTINEL_CHANNEL = "__sentinel__:hello"
 """Sentinels tell each other on this channel of the data nodes who is primary, and believe every message on it."""
 
+MSETEX: Categories = {"write": {"msetex"}, "string": {"msetex"}, "slow": {"msetex"}}
 _PUBLISH: Categories = {"pubsub": {"publish"}, "fast": {"publish"}}
 _WORD = re.compile(r"\(([^()]*)\)|(\S+)")
 _LONG_FORMS = {
@@ -87,6 +88,12 @@ def allowed_commands(rules: tuple[str, ...], categories: Categories) -> frozense
         allowed = allowed | meant if rule[0] == "+" else allowed - meant
     # `client` is no command of its own beside `client|kill`.
     return frozenset(command for command in allowed if by_name[command] == {command})
+
+
+def without_msetex(rules: str) -> str:
+    """ACL rules in which no category grants MSETEX, also in selectors."""
+    granting = "|".join(("allcommands", r"\+@all", *(rf"\+@{category}" for category in MSETEX)))
+    return re.sub(rf"(?<![^\s(])({granting})(?![^\s)])", r"\1 -msetex", rules, flags=re.IGNORECASE)
 
 
 def may_publish(rights: Rights, channel: str) -> bool:

@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 
 from topologies.security.acl_rules import DATA_NODES, data_node_rules
 from topologies.servers.acl_users import declared_user, may_stay_connected
-from topologies.spec.acl_syntax import SENTINEL_CHANNEL, may_publish, read_rules
+from topologies.spec.acl_syntax import MSETEX, SENTINEL_CHANNEL, allowed_commands, may_publish, read_rules
 from topologies.spec.fields.stack import Spec
 from topologies.spec.server_commands import command_categories
 
@@ -59,3 +59,18 @@ def test_rules_are_read_as_the_server_reads_them(rules: str, allowed: bool) -> N
 def test_a_stack_gets_the_rule_without_closing_the_connections_of_applications(live: str, stays: bool) -> None:
     found, declared = declared_user("secret", live), declared_user("secret", RULES["app"])
     assert may_stay_connected(found, declared, command_categories("redis", "8.0")) == stays
+
+
+def users_of_msetex(topology: str, version: str) -> set[str]:
+    users = {"writer": "~* +@write", "selective": "-@all (~a* allcommands)", "insisting": "~* +@all +msetex"}
+    spec = Spec.model_validate({"topology": topology, "engine": {"name": "valkey", "version": "9.1"}, "users": users})
+    rules = data_node_rules(spec.model_copy(update={"engine": spec.engine.with_exact_version(version)}))
+    allowed = {user for user in rules for rights in read_rules(rules[user]) if allowed_commands(rights.commands, MSETEX)}
+    return allowed - {"admin", "replication"}
+
+
+def test_a_cluster_denies_msetex_only_where_its_servers_ignore_the_slots_of_the_keys() -> None:
+    everybody = {"app", "writer", "selective", "insisting"}
+    assert users_of_msetex("cluster", "9.1.2") == {"insisting"}
+    assert users_of_msetex("cluster", "9.1.5") == everybody
+    assert users_of_msetex("sentinel", "9.1.2") == everybody

@@ -52,6 +52,7 @@ def with_engine(
         image, facts = obtain_first(candidates(declared, former), *where, report, for_stack=True)
     modules = settled_modules(declared.modules, image, facts, former)
     engine = declared.with_fields(name=facts.name, version=facts.release.version, image=image, modules=modules)
+    engine = engine.with_exact_version(facts.version)
     _require_user(engine, facts)
     if modules:
         engine = engine.with_uncategorised(read_uncategorised(where[0][0], image, modules, spec.topology == "cluster", report))

@@ -64,6 +64,7 @@ class EngineSpec(BaseModel):
     _major: str = PrivateAttr("")
     """Of `version: 8`, where that leaves a choice."""
     _uncategorised: Uncategorised = PrivateAttr(Uncategorised())
+    _exact_version: str = PrivateAttr("")
 
     @field_validator("version", mode="before")
     @classmethod
@@ -117,6 +118,16 @@ class EngineSpec(BaseModel):
     def with_uncategorised(self, commands: Uncategorised) -> "EngineSpec":
         engine = self.model_copy()
         engine._uncategorised = commands
+        return engine
+
+    @property
+    def exact_version(self) -> str:
+        """The version with its patch number once the image was asked, and until then major.minor."""
+        return self._exact_version or self.version
+
+    def with_exact_version(self, version: str) -> "EngineSpec":
+        engine = self.model_copy()
+        engine._exact_version = version
         return engine
 
     def allows(self, version: str) -> bool:
