@@ -23,7 +23,8 @@ from topologies.docker.state.state_guard import current_access
 from topologies.errors import CheckFailed, UsageError
 from topologies.health.diagnosing.guarantees import WHY_THREE, lacks_voters
 from topologies.health.diagnosing.problem_types import shorten
-from topologies.health.observing.observation import observe_stack
+from topologies.health.observing.observation import observe_fleet, observe_stack
+from topologies.health.observing.slots import cluster_slots
 from topologies.monitoring.operations import mark_operation
 from topologies.operations.converge.dissolved_shards import dissolved_shards, refound_shards
 from topologies.operations.reshard.description import consequences, headline, outcome
@@ -32,6 +33,7 @@ from topologies.operations.reshard.move_slots import MoveResult, abort, carry_ou
 from topologies.operations.reshard.proposal import Proposal, propose
 from topologies.operations.reshard.readiness import refusing_targets
 from topologies.operations.reshard.slot_plan import Measure, total
+from topologies.operations.reshard.target_replicas import absent_replicas, one_copy_refusal
 from topologies.operations.reshard.throttle import Limits
 from topologies.provision.lifecycle.confirmation import confirm
 from topologies.remedies import Message, Remedy, joined
@@ -134,9 +136,17 @@ def _include_dissolved_shards(access: Access, is_dry_run: bool) -> None:
 
 
 def _refusals(access: Access, proposal: Proposal) -> tuple[str | Message, ...]:
-    """Targets that refuse writes. `propose` leaves them out, because `up` previews a move before it has repaired them."""
-    with Fleet(access, access.inventory.data_nodes) as fleet:
-        return refusing_targets(fleet, proposal.moves, access.inventory.stack)
+    """Targets that refuse writes or lack replicas.
+
+    `propose` leaves them out, because `up` previews a move before it has repaired them. The move waits for replicas that copy.
+    """
+    inventory = access.inventory
+    with Fleet(access, inventory.data_nodes) as fleet:
+        refusals = refusing_targets(fleet, proposal.moves, inventory.stack)
+        cluster = cluster_slots(observe_fleet(fleet, inventory), inventory)
+    absent = absent_replicas(cluster, {move.target for move in proposal.moves}.intersection(cluster.primaries))
+    silent = {name: line for name, line in absent.items() if not cluster.observation.of(name).reachable}
+    return (*refusals, one_copy_refusal(silent, inventory.stack)) if silent else refusals
 
 
 def confirm_cost(inventory: Inventory, proposal: Proposal, yes: bool) -> None:

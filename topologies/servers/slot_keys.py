@@ -4,6 +4,7 @@ CLUSTER COUNTKEYSINSLOT and GETKEYSINSLOT cover only the selected database, and 
 counts, moves or deletes keys by slot must use this module, so that no database is missed.
 """
 
+from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any
@@ -18,6 +19,8 @@ COUNTED_SLOTS = 1024
 """Slots counted per script call, which blocks the server for about a millisecond."""
 ESTIMATED_SLOTS = 256
 SAMPLES = 3
+MEASURED_ELEMENTS = 100
+"""Of each collection, when every key is measured. Reading all would block the server."""
 LISTED_KEYS = 400
 """Keys listed by one script."""
 SEARCHED_KEYS = 2000
@@ -148,6 +151,21 @@ return {{step[1], found}}
 """
 """Skips keys in slots that the server does not own: MEMORY USAGE fails for them."""
 
+SCAN_SIZES = f"""
+redis.call('SELECT', ARGV[1])
+local found, step = {{}}, redis.call('SCAN', ARGV[2], 'COUNT', {LISTED_KEYS})
+for _, key in ipairs(step[2]) do
+  local size = redis.pcall('MEMORY', 'USAGE', key, 'SAMPLES', {MEASURED_ELEMENTS})
+  if type(size) == 'number' then
+    local slot = redis.call('CLUSTER', 'KEYSLOT', key)
+    if found[#found - 1] ~= slot then found[#found + 1] = slot; found[#found + 1] = 0 end
+    found[#found] = found[#found] + size
+  end
+end
+return {{step[1], found}}
+"""
+"""Returns slots and bytes in turn. A slot may appear more than once."""
+
 
 @dataclass(frozen=True)
 class Size:
@@ -206,6 +224,20 @@ def estimate_sizes(link: KeyLink, slots: Iterable[int]) -> dict[int, Size]:
         counts, sampled_bytes = _run(link, ESTIMATE, *part)
         sizes.update({slot: Size(*found) for slot, *found in zip(part, counts, sampled_bytes, strict=True)})
     return sizes
+
+
+def measure_bytes(link: KeyLink) -> Counter[int]:
+    """The memory usage of each slot that the server owns, from all of its keys."""
+    measured: Counter[int] = Counter()
+    for database in used_databases(link):
+        cursor: Any = b"0"
+        while True:
+            cursor, found = _run(link, SCAN_SIZES, database, cursor)
+            for slot, size in zip(found[::2], found[1::2], strict=True):
+                measured[slot] += size
+            if cursor == b"0":
+                break
+    return measured
 
 
 def list_keys(link: KeyLink, slots: Sequence[int], most_keys: int) -> list[KeyBatch]:

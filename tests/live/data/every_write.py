@@ -1,5 +1,6 @@
 """One data set that uses every write command, and a reader that sees all of it without the digest."""
 
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 from topologies.servers.server_connection import BinaryConnection, Refused
@@ -70,31 +71,42 @@ def succeeded_commands(server: BinaryConnection) -> set[str]:
     return found
 
 
-def run_writes(server: BinaryConnection, script: str, away: str, after_each=lambda _: None) -> None:
-    """Run the commands that the server knows. `away` is a server to which MIGRATE may send a key."""
+def commands_of(server: BinaryConnection, script: str, away: str, tags: Sequence[str] = ()) -> Iterator[tuple[int, list, bool]]:
+    """Line number and words of each command that the server knows, and whether it may refuse them.
+
+    `away` is a server to which MIGRATE may send a key. With `tags`, all keys of a line have the hash tag at its number.
+    """
     known = {name.decode().upper() for name in server.ask("COMMAND", "LIST")}
-    dump = server.ask_all([("RPUSH", "dumped", 1, 2), ("DUMP", "dumped"), ("DEL", "dumped")])[1]
+    dumped = f"{{{tags[0]}}}dumped" if tags else "dumped"
+    dump = server.ask_all([("RPUSH", dumped, 1, 2), ("DUMP", dumped), ("DEL", dumped)])[1]
     values = {"<dump>": [dump], "<away>": away.split(":"), "<many>": range(1200)}
     values |= {f"<{name}>": [LIBRARY % (name, name)] for name in ("flushed", "deleted", "restored")}
     for number, line in enumerate(script.strip().splitlines()):
-        for command in line.replace("other:@", f"other:{number}:").replace("@", f"{{{number}}}").split("; "):
+        named = line.replace("@", f"{{{tags[number]}}}") if tags else line.replace("other:@", f"other:{number}:")
+        for command in named.replace("@", f"{{{number}}}").split("; "):
             words = [part for word in command.lstrip("?").split() for part in values.get(word, [word])]
             if command == "<save functions>":
                 values["<functions>"] = [server.ask("FUNCTION", "DUMP")]
             elif words[0] in known:
-                try:
-                    server.ask(*words)
-                except Refused as error:
-                    assert command.startswith("?"), f"{command}: {error}"
-                else:
-                    after_each(words)
+                yield number, words, command.startswith("?")
 
 
-def read_contents(*servers: BinaryConnection) -> dict[Any, Any]:
-    """Database 0 of these servers, and the function libraries of the first."""
+def run_writes(server: BinaryConnection, script: str, away: str, after_each=lambda _: None) -> None:
+    """Run the commands that the server knows."""
+    for _, words, may_be_refused in commands_of(server, script, away):
+        try:
+            server.ask(*words)
+        except Refused as error:
+            assert may_be_refused, f"{words[:9]}: {error}"
+        else:
+            after_each(words)
+
+
+def read_contents(*servers: BinaryConnection, database: int = 0) -> dict[Any, Any]:
+    """One database of these servers, and the function libraries of the first."""
     found: dict[Any, Any] = {"functions": sorted(library[1] for library in servers[0].ask("FUNCTION", "LIST"))}
     for server in servers:
-        server.ask("SELECT", 0)
+        server.ask("SELECT", database)
         for key in server.ask("KEYS", "*"):
             assert key not in found, f"{key!r} is on two servers"
             if not key.startswith(b"redis-topologies:"):

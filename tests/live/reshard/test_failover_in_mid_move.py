@@ -117,9 +117,11 @@ def test_slots_that_a_target_claims_as_it_dies_go_to_its_successor(stack, monkey
             network.run(CLEAN)
 
     monkeypatch.setattr(slot_ownership, "_claim", claim_and_die)
-    carry_out(access, propose(access, placement=dict.fromkeys(SLOTS[:200], TARGET), method="keys"))
+    with pytest.raises(CheckFailed, match=f"{TARGET}, in the shard of {TARGET_REPLICA}, does not answer"):
+        carry_out(access, propose(access, placement=dict.fromkeys(SLOTS[:200], TARGET), method="keys"))
 
     stack.container(TARGET).start()
+    resume(access)
     stack.wait_healthy(access, 60)
     assert assert_whole(access).owners[0] == TARGET_REPLICA
     assert lost(access, ledger) == []
@@ -140,9 +142,11 @@ def test_a_frozen_target_never_takes_slots_from_its_successor(stack, way_out, mo
         resume(access)
 
     getattr(target, way_out)()
-    resume(access)
     if way_out == "kill":
+        with pytest.raises(CheckFailed, match="would have only one copy"):
+            resume(access)
         target.start()
+    resume(access)
     stack.wait_healthy(access, 60)
     assert {assert_whole(access).owners[slot] for slot in SLOTS[::100]} == {TARGET_REPLICA}
     assert lost(access, ledger) == []

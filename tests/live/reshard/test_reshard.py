@@ -20,7 +20,7 @@ from topologies.operations.reshard.journal import Journal, JournalEntry, timesta
 from topologies.operations.reshard.lease import KEY
 from topologies.operations.reshard.move_slots import carry_out, resume
 from topologies.operations.reshard.proposal import Proposal, propose
-from topologies.operations.reshard.slot_contents import memory_headroom
+from topologies.operations.reshard.readiness import read_headroom
 from topologies.operations.reshard.throttle import Limits
 from topologies.remedies import Remedy
 from topologies.servers.application_client import application_client
@@ -176,7 +176,8 @@ def assert_only_delayed(access: Access, stack: Stack, source: str, victim: str, 
         load.wait_for(200)
         with load.crash_of_primary():
             stack.container(victim).kill()
-    stack.container(victim).start()
+        stack.wait_promoted(access, victim, 60)
+        stack.container(victim).start()  # a successor gets no further slots until it has a replica
     stack.wait_healthy(access, 60)
     assert mover.error is None, str(mover.error)
     carry_out(access, propose(access), report=lambda _: None)
@@ -272,7 +273,7 @@ def test_a_target_without_memory_is_refused_in_the_plan_or_stops_the_move_in_ord
     proposal = propose(access, {source: 0.0}, method="keys")
     with Fleet(access, access.inventory.data_nodes) as fleet:
         for name in targets:
-            fleet.links[name].ask("CONFIG", "SET", "maxmemory", memory_headroom(live)[name].used + 100_000)
+            fleet.links[name].ask("CONFIG", "SET", "maxmemory", read_headroom(fleet.links[name]).used + 100_000)
         try:
             assert any("must keep 5% free" in str(problem) for problem in propose(access, {source: 0.0}).problems)
             with pytest.raises(CheckFailed, match=r"has no free memory for .* No slot was left half moved"):

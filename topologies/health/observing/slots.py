@@ -1,6 +1,6 @@
 """Which primary serves which slot of a cluster now, and which slots nobody serves, two claim, or are in mid-move. Pure."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
 
@@ -9,6 +9,7 @@ from topologies.health.observing.observation import ClusterView, Observation
 from topologies.health.observing.shards import LiveShard, live_shards
 from topologies.remedies import Remedy
 from topologies.servers.replies import SLOT_COUNT, ClusterNode, Slots, format_slots, ranges_of, slot_total, slots_in, uncovered
+from topologies.spec.server_bugs import ServerBug
 from topologies.stack.inventory import Inventory
 
 
@@ -155,6 +156,11 @@ class ClusterSlots:
     def followed_now(self) -> dict[str, str]:
         """Whom each replica that answers follows, by name."""
         return {replica: primary for primary in self.primaries for replica in self.replicas_of(primary)}
+
+    def affected_by(self, bug: ServerBug, names: Iterable[str]) -> list[str]:
+        """Those of the nodes that answer, and whose exact version has the bug."""
+        servers = {name: self.observation.of(name).info for name in names}
+        return [name for name, info in servers.items() if info and bug.affects(info.engine, info.version)]
 
     def _view(self, name: str) -> ClusterView | None:
         return self.observation.of(name).cluster

@@ -9,7 +9,7 @@ from topologies.errors import Undetermined
 from topologies.health.observing.slots import ClusterSlots
 from topologies.operations.reshard.keys_in_flight import recover_from_files, replication_id_of
 from topologies.operations.reshard.lease import KEY
-from topologies.operations.reshard.slot_contents import slot_sizes
+from topologies.operations.reshard.slot_contents import key_counts, slot_sizes
 from topologies.operations.reshard.slot_plan import NOTHING, Move
 from topologies.servers.slot_keys import Size
 from topologies.stack.inventory import Access
@@ -58,9 +58,12 @@ class Arrivals:
         return sizes
 
     def count(self, cluster: ClusterSlots, before: Mapping[int, Size]) -> Count:
-        """Ask the present owners of all expected slots."""
+        """Ask the present owners of all expected slots. Their keys are taken to be as large as they were `before`."""
+        counts = key_counts(self._access, cluster, self._slots)
+        keys = sum(counts.values()) - (1 if JOURNAL_SLOT in counts else 0)
+        held = sum((before.get(slot, NOTHING) for slot in self._slots), NOTHING)
         return Count(
-            found=sum(self.sizes(cluster, self._slots).values(), NOTHING),
-            keys_before=sum(before.get(slot, NOTHING).keys for slot in self._slots),
+            found=Size(keys, held.bytes * keys // max(1, held.keys)),
+            keys_before=held.keys,
             failed_targets=tuple(name for name, was in self._replication_ids.items() if replication_id_of(cluster, name) != was),
         )

@@ -9,16 +9,17 @@ source deletes its keys. So a target of Redis is told to exit at such a refusal:
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 
-from topologies.errors import Undetermined, Unreachable
+from topologies.errors import Busy, ToolkitError, Undetermined, Unreachable
 from topologies.health.observing.slots import ClusterSlots
 from topologies.operations.reshard.method import Method
 from topologies.operations.reshard.slot_plan import NOTHING, Move
 from topologies.remedies import Remedy
 from topologies.servers.node_connections import Command, Fleet
-from topologies.servers.replies import items, pairs, text
-from topologies.servers.server_connection import Refused
+from topologies.servers.replies import cluster_nodes, items, pairs, slots_in, text
+from topologies.servers.server_connection import Refused, TimedOut
 from topologies.servers.slot_keys import Size
 from topologies.util.waiting import Deadline
 
@@ -39,6 +40,7 @@ class Migration:
     name: str
     state: str
     message: str
+    is_import: bool
 
     @property
     def is_running(self) -> bool:
@@ -103,11 +105,32 @@ def _bounds(move: Move) -> list[int]:
     return [bound for pair in move.ranges for bound in pair]
 
 
-def migrate(fleet: Fleet, method: Method, cluster: ClusterSlots, moves: Sequence[Move], keep_lock: Callable[[], None]) -> None:
-    """Start the moves of one batch and wait until all have ended; `keep_lock` is called meanwhile.
+def migrate(fleet: Fleet, method: Method, cluster: ClusterSlots, moves: Sequence[Move], meanwhile: Callable[[], None]) -> None:
+    """Start the moves of one batch and wait until all have ended. `meanwhile` is called often, and may raise an error.
 
     Raises Unreachable with the server's reason when a migration fails, Undetermined when nothing changes any more.
     """
+    try:
+        _migrate(fleet, method, cluster, moves, meanwhile)
+    except (TimedOut, Busy):  # a node may only be busy with a large key, and the lock's new holder decides by itself
+        raise
+    except ToolkitError:
+        if method == "redis":  # its targets would go on, or try again with a source that has restarted and lost its guards
+            for move in moves:
+                with suppress(ToolkitError):  # the next round waits for what still runs
+                    _cancel_import(fleet, move)
+        raise
+
+
+def _cancel_import(fleet: Fleet, move: Move) -> None:
+    """The source is cancelled too, so that its writes do not stay paused, but only once the target cannot take over."""
+    _cancel(fleet, [move.target])
+    me = next(node for node in cluster_nodes(text(fleet.links[move.target].ask("CLUSTER", "NODES"))) if "myself" in node.flags)
+    if move.slots[0] not in slots_in(me.slots):
+        _cancel(fleet, [move.source])
+
+
+def _migrate(fleet: Fleet, method: Method, cluster: ClusterSlots, moves: Sequence[Move], meanwhile: Callable[[], None]) -> None:
     earlier = {migration.name for node in cluster.primaries for migration in _migrations(fleet, method, node)}
     commands = start_commands(method, cluster, moves)
     # Sent with each start, because a target that has restarted since the last one has its declared parameters again.
@@ -117,7 +140,7 @@ def migrate(fleet: Fleet, method: Method, cluster: ClusterSlots, moves: Sequence
         if refusals := [reply for reply in fleet.links[node].try_all([*guard, command]) if isinstance(reply, Refused)]:
             raise Unreachable(f"{node} did not start to move slots: {refusals[0]}")
     nodes = sorted(_nodes(moves) if method == "redis" else {node for node, _ in commands})
-    ended = wait_until_idle(fleet, method, nodes, keep_lock)
+    ended = wait_until_idle(fleet, method, nodes, meanwhile)
     started = [migration for migration in ended if migration.name not in earlier]
     if not started:
         raise Unreachable(f"{', '.join(nodes)} have forgotten the migration that they began")
@@ -125,7 +148,7 @@ def migrate(fleet: Fleet, method: Method, cluster: ClusterSlots, moves: Sequence
         raise Unreachable("; ".join(f"a migration ended as {one.state}: {one.message.strip()}" for one in failed))
 
 
-def wait_until_idle(fleet: Fleet, method: Method, nodes: Sequence[str], keep_lock: Callable[[], None]) -> list[Migration]:
+def wait_until_idle(fleet: Fleet, method: Method, nodes: Sequence[str], meanwhile: Callable[[], None]) -> list[Migration]:
     """Wait until all migrations of these nodes have ended, however they end; returns them. Raises Undetermined."""
     deadline = Deadline("migrations of slots to make progress", QUIET_SECONDS, POLL_SECONDS)
     seen: list[list[Migration]] = []
@@ -135,22 +158,31 @@ def wait_until_idle(fleet: Fleet, method: Method, nodes: Sequence[str], keep_loc
         running = sorted({migration.state for migration in now if migration.is_running})
         if not running:
             if method == "redis":  # it would start a failed import again and again
-                cancel(fleet, method, [node for node in nodes if any(each.state == "failed" for each in by_node[node])])
+                _cancel(fleet, [node for node in nodes if any(each.state == "failed" for each in by_node[node])])
             return now
         if now not in seen:  # an import that is repeated goes through the same states
             seen.append(now)
             deadline.restart()
-        keep_lock()
+        meanwhile()
         if not deadline.pause(", ".join(running)):
             raise Undetermined(deadline.timeout_message, Remedy.STATUS())
 
 
-def cancel(fleet: Fleet, method: Method, nodes: Iterable[str]) -> None:
-    """Stop all migrations; the slots stay where they are, with all of their keys."""
-    command = ("CLUSTER", "CANCELSLOTMIGRATIONS") if method == "valkey" else ("CLUSTER", "MIGRATION", "CANCEL", "ALL")
+def cancel_imports(fleet: Fleet, nodes: Iterable[str]) -> None:
+    """Stop the migrations of Redis; the slots stay where they are, with all of their keys.
+
+    Only targets are told. A source that is cancelled takes writes again, even if its target has just taken over, and those are
+    lost. Valkey cancels only at the source, so its small batches are left to finish.
+    """
+    for node in nodes:
+        if any(found.is_import and found.is_running for found in _migrations(fleet, "redis", node)):
+            _cancel(fleet, [node])
+
+
+def _cancel(fleet: Fleet, nodes: Iterable[str]) -> None:
     for node in nodes:
         fleet.links[node].ensure_ours()
-        fleet.links[node].try_all([command])
+        fleet.links[node].try_all([("CLUSTER", "MIGRATION", "CANCEL", "ALL")])
 
 
 def _migrations(fleet: Fleet, method: Method, node: str) -> list[Migration]:
@@ -162,6 +194,7 @@ def _migrations(fleet: Fleet, method: Method, node: str) -> list[Migration]:
             str(fields.get("name", fields.get("id", ""))),
             text(fields["state"]).lower(),
             str(fields.get("message", fields.get("last_error", ""))),
+            text(fields["operation"]).lower() == "import",
         )
         for fields in found
     ]

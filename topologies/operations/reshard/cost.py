@@ -14,10 +14,27 @@ FREE_PART = 0.05
 
 @dataclass(frozen=True)
 class Headroom:
-    """Memory of a primary in bytes; `most` is its limit, 0 for none."""
+    """Memory of a primary in bytes; `most` is its limit, 0 for none. Its backlog can still grow by `unfilled_backlog`."""
 
     used: int
     most: int
+    unfilled_backlog: int = 0
+
+    @classmethod
+    def of(cls, fields: Mapping[str, str]) -> "Headroom":
+        """From the sections `memory` and `replication` of INFO. Only what counts against the limit is used."""
+        used = int(fields["used_memory"]) - int(fields.get("mem_not_counted_for_evict", "0"))
+        has_backlog = fields.get("repl_backlog_active") == "1"
+        unfilled = int(fields["repl_backlog_size"]) - int(fields["repl_backlog_histlen"]) if has_backlog else 0
+        return cls(used, int(fields["maxmemory"]), max(0, unfilled))
+
+    def used_with(self, arriving: int) -> int:
+        """The memory after so many bytes of keys have arrived. They also pass through the backlog, which keeps them."""
+        return self.used + arriving + min(arriving, self.unfilled_backlog)
+
+    def is_exceeded(self, arriving: int, part: float) -> bool:
+        """Whether the node would use more than that part of its limit."""
+        return bool(self.most) and self.used_with(arriving) > self.most * part
 
 
 @dataclass(frozen=True)
@@ -68,9 +85,9 @@ def memory_problems(
     problems = []
     for target, arriving in arriving_bytes(moves, sizes).items():
         room, needed = memory[target], arriving + twice.get(target, 0)
-        if room.most and room.used + needed > room.most * (1 - FREE_PART):
+        if room.is_exceeded(needed, 1 - FREE_PART):
             problems.append(
-                f"{target} would hold {format_bytes(room.used + needed)} of {format_bytes(room.most)} and must keep "
+                f"{target} would hold {format_bytes(room.used_with(needed))} of {format_bytes(room.most)} and must keep "
                 f"{FREE_PART:.0%} free: {format_bytes(room.used)} are used, about {format_bytes(needed)} would arrive"
             )
     return tuple(problems)

@@ -46,7 +46,7 @@ def consequences(proposal: Proposal) -> Iterator[str]:
     """The memory of every node that gets slots, and nodes that answer nobody while a large key moves."""
     for name, arriving in arriving_bytes(proposal.moves, proposal.sizes).items():
         room = proposal.memory[name]
-        used = room.used + arriving
+        used = room.used_with(arriving)
         limit = f"{format_bytes(room.most)}, {1 - used / room.most:.0%} free" if room.most else "no limit"
         yield f"{name} will use about {format_bytes(used)} of {limit}"
     for key in proposal.large_keys:

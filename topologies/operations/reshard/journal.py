@@ -86,6 +86,7 @@ class JournalEntry:
 
     `settings` are parameters that were changed for the time of the move: node, parameter, and the value to restore.
     `followed` is the primary of each replica when the move began, by which any process finds the successor of a primary.
+    `denials` are node and user of each right to MSETEX that was taken away for the time of the move (`msetex.py`).
     """
 
     by: str
@@ -95,6 +96,7 @@ class JournalEntry:
     origin: Mapping[int, str]
     settings: tuple[tuple[str, str, str], ...] = ()
     followed: Mapping[str, str] = field(default_factory=dict)
+    denials: tuple[tuple[str, str], ...] = ()
 
     def dump(self) -> str:
         return json.dumps(
@@ -107,6 +109,7 @@ class JournalEntry:
                 "origin": _ranges_by_primary(self.origin),
                 "settings": self.settings,
                 "followed": self.followed,
+                "denials": self.denials,
             }
         )
 
@@ -118,7 +121,8 @@ class JournalEntry:
             raise InvalidInput(f"the journal in key {KEY} has version {data.get('version')}, this release reads {VERSION}")
         settings = tuple((node, name, value) for node, name, value in data["settings"])
         placement, origin = _primary_by_slot(data["placement"]), _primary_by_slot(data["origin"])
-        return cls(data["by"], data["since"], data["goal"], placement, origin, settings, data.get("followed", {}))
+        denials = tuple((node, user) for node, user in data.get("denials", ()))
+        return cls(data["by"], data["since"], data["goal"], placement, origin, settings, data.get("followed", {}), denials)
 
 
 def _ranges_by_primary(placement: Mapping[int, str]) -> dict[str, Slots]:
@@ -223,6 +227,10 @@ class Journal:
         if self._renewed is not None and time.monotonic() - self._renewed > RENEW_SECONDS:
             self._write()
             self._renewed = time.monotonic()
+
+    def require_lock(self) -> None:
+        """Renew the lock now; raises Busy when another process took it."""
+        self._write()
 
     def unlock(self, delete: bool) -> None:
         """Release the lock; with `delete`, delete the journal too."""

@@ -20,6 +20,7 @@ from topologies.health.observing.slots import ClusterSlots
 from topologies.operations.reshard.former_migration import forget_former_migration, harmless_slot
 from topologies.operations.reshard.journal import Journal
 from topologies.operations.reshard.keys_in_flight import (
+    COPIED_BYTES,
     InFlight,
     await_replicated,
     copies_in,
@@ -30,23 +31,22 @@ from topologies.operations.reshard.keys_in_flight import (
 from topologies.operations.reshard.large_keys import blocking_seconds, describe, needed_node_timeout
 from topologies.operations.reshard.migrate import SILENCE_MS, estimated_seconds, migrate_command, take_burst
 from topologies.operations.reshard.module_state import with_whole_families
+from topologies.operations.reshard.readiness import require_memory
 from topologies.operations.reshard.slot_groups import GROUP_KEYS, alternate_targets, groups_of
 from topologies.operations.reshard.slot_link import SlotLink
 from topologies.operations.reshard.slot_ownership import assign
-from topologies.operations.reshard.slot_plan import Move
+from topologies.operations.reshard.slot_plan import Move, total
 from topologies.operations.reshard.throttle import ClientWaits, Limits, SourceThrottle, measure_waits, slow_wait, usual_waits
 from topologies.remedies import Remedy
-from topologies.servers.capacity import more_memory
 from topologies.servers.hidden_keys import count_hidden_keys
 from topologies.servers.key_connection import KeyLink
-from topologies.servers.replies import cluster_nodes, info_fields
+from topologies.servers.replies import cluster_nodes
 from topologies.servers.server_connection import Refused, worked
 from topologies.servers.slot_keys import KeyBatch, LargeKey, Size, count_keys, list_keys
 from topologies.servers.timeouts import LARGE_KEY_TIMEOUTS, PROBE_TIMEOUTS, Timeouts
 from topologies.spec.modules.time_series import has_time_series
 from topologies.stack.inventory import Access
 from topologies.util import real_time as time
-from topologies.util.byte_sizes import format_bytes
 from topologies.util.progress import Report
 
 MOVERS_PER_SOURCE = 2
@@ -108,19 +108,23 @@ class KeyMover:
         self._has_series: bool | None = None
         self._suspects: set[str] = set()
         self._moving: set[int] = set()
-        self._absent_replicas: set[str] = set()
+        self._sizes: Mapping[int, Size] = {}
         self._threads: list[threading.Thread] = []
         self.stop = threading.Event()
         self.failures: list[ToolkitError] = []
         self.in_flight: list[InFlight] = []
+        self.absent_replicas: set[str] = set()
+        self.has_sent_uncopied = False
 
     def start(self, moves: Sequence[Move], sizes: Mapping[int, Size], half_moved: bool = False) -> list[threading.Thread]:
         """Begin in the background; `half_moved` says that keys of these slots may be on both sides already.
 
-        When one thread fails, all stop after the group that they are moving; see `failures` and `in_flight`.
+        When one thread fails, all stop after the group that they are moving; see `failures` and `in_flight`. So they do
+        when a target's replica falls behind; see `absent_replicas`.
         """
         ends = {name for move in moves for name in (move.source, move.target)}
         self._moving = {slot for move in moves for slot in move.slots}
+        self._sizes = sizes
         self._calibrate(ends, moves)
         groups_by_source: dict[str, list[Move]] = {}
         for group in groups_of(moves, sizes, self._limits.bytes_per_second):
@@ -179,6 +183,8 @@ class KeyMover:
             assign(self._access, self._cluster, links, group)
             self._journal.remove_half_moved(number)
             self._progress.add(slots=len(group.slots))
+            if self.absent_replicas and not half_moved:
+                self.stop.set()
 
     # One group
 
@@ -189,7 +195,7 @@ class KeyMover:
         target.ensure_ours()
         batches = self._list(source, group)
         if not half_moved:
-            self._require_memory(target, sum(batch.size_bytes for batch in batches))
+            require_memory(target, self._bytes_of(group, batches), self._access.inventory)
             self._require_no_misplaced_keys(target, group)
             self._require_no_marks((source, target), group)
         number = self._journal.add_half_moved(group)
@@ -201,6 +207,10 @@ class KeyMover:
         while batches := self._list(source, group):
             self._migrate(source, target, replicas, batches)
         return number
+
+    def _bytes_of(self, group: Move, listed: Sequence[KeyBatch]) -> int:
+        """What a group brings to its target. Only the first keys of a large slot are listed, and the plan may be outdated."""
+        return max(total([group], self._sizes).bytes, sum(batch.size_bytes for batch in listed))
 
     def _list(self, source: KeyLink, group: Move) -> list[KeyBatch]:
         with self._throttles[group.source].turn:
@@ -223,17 +233,6 @@ class KeyMover:
             if needed_node_timeout([key]) > 1.1 * self._node_timeout:
                 raise Unreachable(f"{describe(key)}, has grown")
             self._report(f"{describe(key)}, moves alone; its node answers nobody for about {blocking_seconds(key):.2f} s")
-
-    def _require_memory(self, target: KeyLink, arriving: int) -> None:
-        answer: Any = target.ask("INFO", "memory")
-        fields = info_fields(answer.decode())
-        used, most = int(fields["used_memory"]), int(fields["maxmemory"])
-        if most and used + arriving > 0.98 * most and not self._access.inventory.may_evict:
-            raise CheckFailed(
-                f"{target.node.name} has no free memory for {format_bytes(arriving)} more: {format_bytes(used)} of "
-                f"{format_bytes(most)} are used. No slot was left half moved. Remove data",
-                more_memory(self._access.inventory.stack, used + arriving),
-            )
 
     def _require_no_misplaced_keys(self, target: KeyLink, group: Move) -> None:
         with self._counting:  # once, and before any mover marks a slot on this target
@@ -271,7 +270,9 @@ class KeyMover:
         failed = 0
         while waiting:
             burst = take_burst(waiting, throttle.burst_seconds, self._most_commands)
-            following = [replica for replica in replicas if replica.node.name not in self._absent_replicas]
+            following = [replica for replica in replicas if replica.node.name not in self.absent_replicas]
+            if any(batch.size_bytes >= COPIED_BYTES for batch in burst):
+                self.has_sent_uncopied = True
             reading = [read_command(burst)] if following else []
             commands = [*reading, *(migrate_command(self._access, target.node, batch) for batch in burst)]
             with throttle.turn:
@@ -306,7 +307,7 @@ class KeyMover:
     ) -> None:
         """Wait for the target's replicas. If the target fails, add the keys that have left the source to `in_flight`."""
         try:
-            self._absent_replicas.update(await_replicated(target, replicas))
+            self.absent_replicas.update(await_replicated(target, replicas))
         except ToolkitError:
             if keys := gone_from(source, list(copies_in(burst, copied))):
                 self.in_flight.append(InFlight(target.node.name, replication_id_of(self._cluster, target.node.name), keys))

@@ -6,10 +6,12 @@ from typing import Literal
 from topologies.errors import ToolkitError
 from topologies.health.observing.observation import MIN_REPLICAS
 from topologies.health.observing.slots import ClusterSlots
-from topologies.servers.node_connections import Command, Fleet
+from topologies.operations.reshard import msetex
+from topologies.servers.node_connections import Command, Fleet, Link
 from topologies.servers.replies import pairs
 from topologies.servers.server_connection import Refused
 from topologies.servers.slot_keys import Size
+from topologies.spec.server_bugs import MIGRATION_DROPS_MSETEX, MIGRATION_MIXES_DATABASES
 
 Method = Literal["keys", "valkey", "redis"]
 """Key by key (MIGRATE), or whole slots by the migration of Valkey 9 or Redis 8.4."""
@@ -32,15 +34,30 @@ def choose_method(fleet: Fleet, cluster: ClusterSlots) -> Method:
     """The fastest method that is safe in this cluster.
 
     Redis applies `min-replicas-to-write` to the keys that it imports, and drops those that it refuses. So slots move key by key
-    wherever that parameter is set, also while all replicas are there: one can fail in the middle of the move.
+    wherever that parameter is set, also while all replicas are there: one can fail in the middle of the move. For the same
+    reason, it counts whether Valkey has several databases, not whether they hold keys.
     """
     if cluster.inventory.may_evict:  # a target cannot evict from a slot while it imports that as a whole
         return "keys"
     supported = supported_method(fleet, cluster)
-    if supported != "redis":
+    if supported == "keys":
         return supported
-    needed = fleet.each(lambda link: str(pairs(link.ask("CONFIG", "GET", MIN_REPLICAS))[MIN_REPLICAS]), cluster.primaries)
-    return supported if all(count == "0" for count in needed.values()) else "keys"
+    drop_msetex = cluster.affected_by(MIGRATION_DROPS_MSETEX, cluster.primaries)
+    mix_databases = cluster.affected_by(MIGRATION_MIXES_DATABASES, cluster.primaries)
+
+    def is_safe(link: Link) -> bool:
+        if supported == "redis" and _parameter(link, MIN_REPLICAS) != "0":
+            return False
+        if link.node.name in mix_databases and _parameter(link, "cluster-databases") != "1":
+            return False
+        return link.node.name not in drop_msetex or (msetex.can_be_refused(link) and not msetex.was_sent(link))
+
+    answers = fleet.each(is_safe, cluster.primaries)
+    return supported if all(answer is True for answer in answers.values()) else "keys"
+
+
+def _parameter(link: Link, name: str) -> str:
+    return str(pairs(link.ask("CONFIG", "GET", name))[name])
 
 
 def supported_method(fleet: Fleet, cluster: ClusterSlots) -> Method:

@@ -6,7 +6,7 @@ killed process or slots that somebody moved by hand only mean another round.
 
 import time
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 
 from topologies.errors import Busy, CheckFailed, ToolkitError, Unreachable
@@ -23,17 +23,28 @@ from topologies.operations.reshard.conflicting_owners import (
     require_no_hidden_importer,
     stranded_slots,
 )
+from topologies.operations.reshard.cost import arriving_bytes
 from topologies.operations.reshard.journal import Journal, JournalEntry, timestamp
 from topologies.operations.reshard.key_mover import KeyMover, Progress
 from topologies.operations.reshard.keys_in_flight import InFlight, deliver, describe_missing
 from topologies.operations.reshard.method import Method, choose_method, method_for, supported_method
 from topologies.operations.reshard.module_state import index_carriers, index_problems, method_beside_indexes
+from topologies.operations.reshard.msetex import Denial, MsetexGuard, MsetexWasSent
 from topologies.operations.reshard.proposal import Proposal
-from topologies.operations.reshard.readiness import refusing_targets
+from topologies.operations.reshard.readiness import refusing_targets, require_memory
 from topologies.operations.reshard.replaced_keys import ReplacedKeys
 from topologies.operations.reshard.slot_contents import find_large_keys
 from topologies.operations.reshard.slot_plan import Move, moves_to, total
 from topologies.operations.reshard.snapshots import has_only_snapshots, save_snapshots
+from topologies.operations.reshard.target_replicas import (
+    BRIEF_SECONDS,
+    SYNC_SECONDS,
+    ElectionBar,
+    await_in_sync,
+    barred_nodes,
+    one_copy_refusal,
+    one_copy_risk,
+)
 from topologies.operations.reshard.throttle import Limits
 from topologies.remedies import Message, Remedy, advised, joined
 from topologies.servers.hidden_keys import await_trim
@@ -51,6 +62,7 @@ FRUITLESS_ROUNDS = 4
 """Rounds in a row in which nothing moved, before the mover gives up."""
 POLL_SECONDS = 0.1
 SETTLE_SECONDS = 20.0
+STANDSTILL_SECONDS = 1.0
 REPLICA_MIGRATION = "cluster-allow-replica-migration"
 """With `yes`, a primary that gives its last slot away becomes a replica of the new owner and copies all of its data."""
 NODE_TIMEOUT = "cluster-node-timeout"
@@ -77,7 +89,9 @@ def carry_out(
     placement = {slot: move.target for move in proposal.moves for slot in move.slots}
     origin = {slot: proposal.owners[slot] for slot in placement}
     with _running(access, limits, report, watch) as run:
-        other = run.lock(wait=False)
+        cluster = run.settle()
+        run.require_copies(cluster, {cluster.current_primary_for(move.target) for move in proposal.moves})
+        other = run.lock(cluster, wait=False)
         if other is not None:
             raise CheckFailed(f"another move began in between, by {other.by}")
         entry = JournalEntry(run.journal.holder, timestamp(), proposal.goal, placement, origin, followed=dict(run.followed))
@@ -88,7 +102,7 @@ def carry_out(
 def resume(access: Access, limits: Limits | None = None, report: Report = print, watch: Watch = lambda _: None) -> MoveResult:
     """Continue the move in the journal, wherever it was interrupted; without one, finish slots that are half moved."""
     with _running(access, limits, report, watch) as run:
-        entry = run.lock(wait=True)
+        entry = run.lock(run.settle(), wait=True)
         if entry is not None:
             report(f"continuing the move that {entry.by} started at {entry.since}: {entry.goal}")
         return run.move(entry, entry.placement if entry else {})
@@ -102,15 +116,12 @@ def abort(
     A half-moved slot goes forward because its keys are on both sides: only that way are clients served all the time.
     """
     with _running(access, limits, report, watch) as run:
-        entry = run.lock(wait=True)
+        entry = run.lock(run.settle(), wait=True)
         if entry is None:
             report("no move is under way")
         elif back:
             report(f"moving slots back to where they were at {entry.since}")
-        cluster = run.observe()
-        method = supported_method(run.fleet, cluster)
-        if method != "keys":
-            atomic_migration.cancel(run.fleet, method, cluster.primaries)
+        run.end_migrations()
         return run.move(entry, entry.origin if entry and back else {})
 
 
@@ -135,6 +146,9 @@ class _Run:
         self._moving_by_keys: Sequence[Move] = ()
         self._arrivals = Arrivals(access)
         self._replaced = ReplacedKeys(access, report)
+        self._bar = ElectionBar(fleet, report)
+        self._msetex = MsetexGuard(fleet, report)
+        self._targets: set[str] = set()
 
     def observe(self) -> ClusterSlots:
         """The cluster now; remembers whom replicas followed, to find the successor of a primary that dies.
@@ -147,13 +161,14 @@ class _Run:
         self.followed |= found.followed_now()
         return replace(found, followed_before=dict(self.followed))
 
-    def lock(self, wait: bool) -> JournalEntry | None:
+    def lock(self, cluster: ClusterSlots, wait: bool) -> JournalEntry | None:
         """Take the lock; returns the move that is in the journal. With `wait`, wait for a process that may have died."""
-        self.journal.start_at(self._settle().observation)
+        self.journal.start_at(cluster.observation)
         state = self.journal.wait_for_lock(self._report) if wait else self.journal.lock()
         self.has_lock = True
         if state.entry:
             self.followed = {**state.entry.followed, **self.followed}
+            self._msetex.temporary.update(state.entry.denials)
         return state.entry
 
     def move(self, entry: JournalEntry | None, placement: Mapping[int, str], proposal: Proposal | None = None) -> MoveResult:
@@ -165,7 +180,7 @@ class _Run:
         progress: Progress | None = None
         fruitless = 0
         while True:
-            cluster = self._settle()
+            cluster = self.settle()
             before = progress.slots if progress else 0
             try:
                 cluster, method = self._prepare(cluster, is_by_keys)
@@ -175,23 +190,25 @@ class _Run:
                 remaining = [slot for move in (*half_moved, *moves) for slot in move.slots]
                 sizes = sizes or self._arrivals.sizes(cluster, remaining)
                 progress = progress or Progress(len(remaining), total((*half_moved, *moves), sizes))
-                self._arrivals.expect(cluster, (*half_moved, *moves))
+                self._expect(cluster, placement, (*half_moved, *moves))
                 self._count_migrated(sizes, progress, set(remaining))
                 progress.total_slots = progress.slots + len(remaining)
                 if not remaining:
+                    self._await_copies(cluster, has_plan=bool(placement))
                     count = self._arrivals.count(cluster, sizes)
                     break
                 self._replaced.keep(cluster, half_moved)
-                self._require_ready_targets(cluster, (*half_moved, *moves))
+                self._require_ready_targets(cluster, half_moved, moves)
                 entry = self._keep_emptied_primaries(cluster, entry or self._unplanned(), (*half_moved, *moves))
                 method = method_beside_indexes(self._access, moves, method_for(method, remaining, sizes))
                 if half_moved or self._has_foreign_marks(cluster) or method == "keys":
                     large = find_large_keys(self._access, cluster, remaining) if large is None else large
                     now = half_moved or _without(moves, {key.slot for key in large}) or moves
                     entry, node_timeout = self._allow_large_keys(cluster, entry, now, large)
+                    entry = self._guard_msetex(cluster, entry, ())
                     self._move_by_keys(cluster, now, sizes, progress, bool(half_moved), node_timeout)
                 else:
-                    entry = self._guard_imports(entry, method, moves)
+                    entry = self._guard_imports(cluster, entry, method, moves)
                     self._move_whole_slots(cluster, method, moves, sizes, progress)
             except (CheckFailed, Busy):
                 raise
@@ -199,10 +216,7 @@ class _Run:
                 fruitless = 0 if progress and progress.slots > before else fruitless + 1
                 if fruitless >= FRUITLESS_ROUNDS + len(self.in_flight):
                     raise
-                self._report(f"interrupted: {error!s}; looking again")
-                if not self.in_flight:  # servers refuse writes for a moment, for example until their replicas have answered
-                    time.sleep(fruitless)
-                self.journal.start_at(cluster.observation)
+                self._pause_after(error, cluster, fruitless)
                 large = None
         self._finish(cluster, entry, count)
         found, seconds = count.found, time.monotonic() - began
@@ -212,6 +226,21 @@ class _Run:
         if has_only_snapshots(self._access.inventory):
             save_snapshots(self._access, self.fleet, self.observe(), self._report)
 
+    def release(self) -> None:
+        """After a stop, end the guards that are no longer needed. The others stay until the move is resumed or aborted."""
+        self.journal.require_lock()
+        self.end_migrations()
+        self._end_guards(self.observe(), BRIEF_SECONDS)
+
+    def end_migrations(self) -> None:
+        """Cancel the atomic migrations that can be cancelled safely, and wait for the others."""
+        cluster = self.observe()
+        method = supported_method(self.fleet, cluster)
+        if method == "redis":
+            atomic_migration.cancel_imports(self.fleet, cluster.primaries)
+        if method != "keys":
+            atomic_migration.wait_until_idle(self.fleet, method, cluster.primaries, self._keep_lock)
+
     # Before a round
 
     def _prepare(self, cluster: ClusterSlots, is_by_keys: bool) -> tuple[ClusterSlots, Method]:
@@ -220,8 +249,14 @@ class _Run:
             atomic_migration.wait_until_idle(self.fleet, supported, cluster.primaries, self._keep_lock)
             for name in cluster.primaries if supported == "redis" else ():
                 await_trim(self.fleet.links[name], self._keep_lock)
-            cluster = self._settle()
+            cluster = self.settle()
         return cluster, "keys" if is_by_keys else choose_method(self.fleet, cluster)
+
+    def _pause_after(self, error: ToolkitError, cluster: ClusterSlots, seconds: float) -> None:
+        self._report(f"interrupted: {error!s}; looking again")
+        if not self.in_flight:  # servers refuse writes for a moment, for example until their replicas have answered
+            time.sleep(seconds)
+        self.journal.start_at(cluster.observation)
 
     def _follow_failovers(self, cluster: ClusterSlots, placement: Mapping[int, str]) -> None:
         self._deliver_keys_in_flight(cluster)
@@ -238,18 +273,21 @@ class _Run:
                 raise CheckFailed(f"{cluster.current_primary_for(flight.target)} lacks keys that were moved to {flight.target}")
             del self.in_flight[0]
 
-    def _require_ready_targets(self, cluster: ClusterSlots, moves: Sequence[Move]) -> None:
+    def _require_ready_targets(self, cluster: ClusterSlots, half_moved: Sequence[Move], moves: Sequence[Move]) -> None:
         require_no_hidden_importer(cluster, self.journal.half_moved)
-        if refusals := refusing_targets(self.fleet, moves, self._access.inventory.stack):
+        if refusals := refusing_targets(self.fleet, (*half_moved, *moves), self._access.inventory.stack):
             raise Unreachable(joined("; ", refusals))
+        if not half_moved:  # those are finished also without replicas, so that clients are served
+            self.require_copies(cluster, {move.target for move in moves})
 
-    def _settle(self) -> ClusterSlots:
+    def settle(self) -> ClusterSlots:
         """Wait until every slot is served by one primary and all primaries serve clients, for example during a failover."""
         cluster = self._access.inventory.cluster
         deadline = Deadline("all slots to be served", SETTLE_SECONDS + 6 * (cluster.node_timeout_ms / 1000 if cluster else 5.0))
         while True:
             found = self.observe()
             try:
+                self._lift_bar_of_successors(found)
                 self._remove_outdated_marks(found)
                 self._assign_stranded_slots(found)
                 require_all_slots(found)
@@ -331,6 +369,69 @@ class _Run:
         """Those marks stay, so the servers that have them cannot migrate whole slots."""
         return any(slot in self._moved_by_others for _, slot in cluster.open_marks)
 
+    # Guards for the time of the move: `target_replicas.py` and `msetex.py`
+
+    def require_copies(self, cluster: ClusterSlots, targets: Collection[str]) -> None:
+        """Wait until the replicas of the targets are in sync. Raises CheckFailed if one is not."""
+        if lacking := await_in_sync(cluster, targets, self._observe_with_lock, SYNC_SECONDS, self._report):
+            raise CheckFailed(one_copy_refusal(lacking, self._access.inventory.stack))
+
+    def _observe_with_lock(self) -> ClusterSlots:
+        self._keep_lock()
+        return self.observe()
+
+    def _expect(self, cluster: ClusterSlots, placement: Mapping[int, str], moves: Sequence[Move]) -> None:
+        """Remember the targets, also those that an earlier process has served, and bar their replicas."""
+        self._arrivals.expect(cluster, moves)
+        self._targets.update(placement.values(), (move.target for move in moves))
+        self._bar.impose(cluster, {cluster.current_primary_for(name) for name in self._targets})
+
+    def _lift_bar_of_successors(self, cluster: ClusterSlots) -> None:
+        """Keys in flight do not keep a replica barred, because they are sent again, unless they were too large to be copied."""
+        if all(key.dump is not None for flight in self.in_flight for key in flight.keys):
+            self._bar.lift_where_target_failed(cluster, self._migrating)
+
+    def _lift_bar_of_hung_target(self, mover: KeyMover) -> None:
+        """The threads wait for a target that hangs much longer than its failover should. The next round bars replicas again."""
+        self._bar.keep(mover.absent_replicas.copy())
+        if not mover.has_sent_uncopied and self._bar.lift_where_target_failed(self.observe()):
+            mover.stop.set()
+
+    def _guard_msetex(self, cluster: ClusterSlots, entry: JournalEntry, atomic: Collection[Move]) -> JournalEntry:
+        def record(denials: Collection[Denial]) -> None:
+            nonlocal entry
+            if not set(denials) <= set(entry.denials):
+                entry = replace(entry, denials=tuple(sorted({*entry.denials, *denials})))
+                self.journal.write(entry)
+
+        if not atomic and self._access.inventory.engine.name == "redis":
+            self._msetex.allow()
+        self._msetex.deny(cluster, {move.source for move in atomic}, record)
+        return entry
+
+    def _end_guards(self, cluster: ClusterSlots, seconds: float) -> dict[str, str]:
+        """Allow MSETEX, and let replicas stand for election once they have caught up; returns those that have not.
+
+        No migration may be running.
+        """
+        self._msetex.allow()
+        followed = cluster.followed_now()
+        targets = {followed[name] for name in barred_nodes(cluster) if name in followed}
+        for name in self._targets:
+            with suppress(Unreachable):  # nobody has taken its place, and its replicas stay barred
+                targets.add(cluster.current_primary_for(name))
+        lacking = await_in_sync(cluster, targets, self._observe_with_lock, seconds, self._report)
+        self._bar.lift(cluster, lacking)
+        return lacking
+
+    def _await_copies(self, cluster: ClusterSlots, has_plan: bool) -> None:
+        """A plan has not ended while a replica lacks its keys. A run that only finishes half-moved slots must be able to end."""
+        if lacking := self._end_guards(cluster, SYNC_SECONDS if has_plan else BRIEF_SECONDS):
+            risk = one_copy_risk(lacking, self._access.inventory.stack)
+            if has_plan:
+                raise CheckFailed(risk)
+            self._report(str(risk))
+
     # Parameters that are changed for the time of the move
 
     def _keep_emptied_primaries(self, cluster: ClusterSlots, entry: JournalEntry, moves: Sequence[Move]) -> JournalEntry:
@@ -358,8 +459,9 @@ class _Run:
         settings = REQUEST_LIMITS | ({NODE_TIMEOUT: str(round(needed * 1000))} if needed > timeout else {})
         return self._change_settings(entry, list(cluster.views), settings), needed
 
-    def _guard_imports(self, entry: JournalEntry, method: Method, moves: Collection[Move]) -> JournalEntry:
-        """Keep targets of Redis from dropping keys that they refuse; see `atomic_migration.py`."""
+    def _guard_imports(self, cluster: ClusterSlots, entry: JournalEntry, method: Method, moves: Collection[Move]) -> JournalEntry:
+        """Keep an atomic migration from dropping writes; see `msetex.py`, and `atomic_migration.py` for targets of Redis."""
+        entry = self._guard_msetex(cluster, entry, moves)
         targets = sorted({move.target for move in moves}) if method == "redis" else []
         return self._change_settings(entry, targets, atomic_migration.EXIT_AT_REFUSAL)
 
@@ -404,14 +506,22 @@ class _Run:
         mover = KeyMover(self._access, cluster, self.journal, progress, self._limits, self._report, node_timeout)
         self._moving_by_keys = moves
         threads = mover.start(moves, sizes, half_moved)
+        standstill, moved = Deadline("keys to move", STANDSTILL_SECONDS), progress.keys
         try:
             while any(thread.is_alive() for thread in threads):
                 threads[0].join(POLL_SECONDS) if threads[0].is_alive() else time.sleep(POLL_SECONDS / 10)
                 self._keep_lock()
                 self._watch(progress)
+                if progress.keys != moved:
+                    moved = progress.keys
+                    standstill.restart()
+                elif not standstill.left:
+                    self._lift_bar_of_hung_target(mover)
+                    standstill.restart()
         finally:
             mover.end()
             self.in_flight += mover.in_flight
+            self._bar.keep(mover.absent_replicas)
         self._watch(progress)
         if mover.failures:
             raise mover.failures[0]
@@ -423,9 +533,25 @@ class _Run:
         carriers = index_carriers(self._access, moves) if method == "redis" else []
         now = carriers or atomic_migration.opening_moves(moves, cluster.owners) or moves  # the next round has the rest
         for batch in atomic_migration.batches(method, now, sizes):
+            for target, arriving in arriving_bytes(batch, sizes).items():
+                require_memory(self.fleet.links[target], arriving, cluster.inventory)
             self._migrating = batch
-            atomic_migration.migrate(self.fleet, method, cluster, batch, self._keep_lock)
+            try:
+                atomic_migration.migrate(self.fleet, method, cluster, batch, lambda: self._watch_migration(method))
+            except MsetexWasSent as error:
+                atomic_migration.wait_until_idle(self.fleet, method, cluster.primaries, self._keep_lock)
+                self._msetex.allow()
+                self._report(f"{error!s}; the other slots move key by key")
+                return
+            self._bar.note_arrival(batch)
             self._count_migrated(sizes, progress)
+
+    def _watch_migration(self, method: Method) -> None:
+        """A target of Redis imports beyond its memory limit. One of Valkey ends the migration by itself."""
+        self._keep_lock()
+        self._msetex.require_none_sent()
+        for move in self._migrating if method == "redis" else ():
+            require_memory(self.fleet.links[move.target], 0, self._access.inventory)
 
     def _count_migrated(self, sizes: Mapping[int, Size], progress: Progress, remaining: Collection[int] = ()) -> None:
         """Count the slots of the last atomic migration: the servers finish it also when its round was interrupted."""
@@ -500,6 +626,11 @@ def _running(access: Access, limits: Limits | None, report: Report, watch: Watch
                 error.add("\n", joined("\n", _after_stop(run, access.inventory.stack)))
             raise
         finally:
+            if run.has_lock and not run.is_finished:
+                try:
+                    run.release()
+                except ToolkitError as error:
+                    report(f"the guards of the move stay until it is resumed or aborted: {error!s}")
             if run.has_lock:
                 try:
                     run.journal.unlock(delete=run.is_finished)

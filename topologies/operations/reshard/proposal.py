@@ -10,11 +10,12 @@ from topologies.health.observing.observation import observe_fleet
 from topologies.health.observing.shards import live_shards
 from topologies.health.observing.slots import ClusterSlots, cluster_slots, require_all_slots
 from topologies.operations.reshard import large_keys
-from topologies.operations.reshard.cost import Headroom, estimated_seconds, memory_problems
+from topologies.operations.reshard.cost import Headroom, arriving_bytes, estimated_seconds, memory_problems
 from topologies.operations.reshard.journal import Journal
 from topologies.operations.reshard.method import Method, choose_method, method_for
 from topologies.operations.reshard.module_state import index_problems, method_beside_indexes, unchecked_modules, would_lose_rules
-from topologies.operations.reshard.slot_contents import find_large_keys, memory_headroom, slot_sizes
+from topologies.operations.reshard.readiness import read_headroom
+from topologies.operations.reshard.slot_contents import find_large_keys, slot_sizes
 from topologies.operations.reshard.slot_plan import Measure, Move, moves_to, plan_moves, total
 from topologies.operations.reshard.snapshots import has_only_snapshots, power_cut_warning
 from topologies.operations.reshard.throttle import Limits
@@ -22,6 +23,9 @@ from topologies.remedies import Message, Remedy, advised
 from topologies.servers.node_connections import Fleet
 from topologies.servers.slot_keys import LargeKey, Size
 from topologies.stack.inventory import Access
+
+TIGHT_PART = 0.75
+"""A sample can overlook a large key among very many small ones. So every key is measured if a target gets fuller than this."""
 
 
 class Unfinished(CheckFailed):
@@ -130,6 +134,7 @@ def propose(
         require_all_slots(cluster)
         _refuse_unfinished(Journal(fleet, inventory), cluster)
         chosen: Method = "keys" if limits.needs_key_by_key else method or choose_method(fleet, cluster)
+        memory = {name: read_headroom(fleet.links[name]) for name in cluster.primaries} | dict(joining or {})
     sizes = slot_sizes(access, cluster, cluster.owners) if measure != "slots" else {}
     if placement is not None:
         moves, goal = moves_to(cluster.owners, placement), "the given placement"
@@ -138,11 +143,13 @@ def propose(
         moves, goal = plan_moves(cluster.owners, shares, measure, sizes), _goal(shares, measure)
     moving = [slot for move in moves for slot in move.slots]
     sizes = sizes or slot_sizes(access, cluster, moving)
+    is_tight = any(memory[name].is_exceeded(size, TIGHT_PART) for name, size in arriving_bytes(moves, sizes).items())
+    if is_tight and not inventory.may_evict:
+        sizes |= slot_sizes(access, cluster, moving, every_key=True)
     chosen = method_for(chosen, moving, sizes)
     if not joining:
         chosen = method_beside_indexes(access, moves, chosen)
     large = find_large_keys(access, cluster, moving) if chosen == "keys" else ()
-    memory = memory_headroom(cluster) | dict(joining or {})
     to_restart = would_lose_rules(access, moves)
     notes = unchecked_modules(access, moves)
     if moves and has_only_snapshots(inventory):

@@ -1,4 +1,4 @@
-"""What the slots of a running cluster hold, and how much memory their owners have."""
+"""What the slots of a running cluster hold."""
 
 from collections.abc import Callable, Collection
 from concurrent.futures import ThreadPoolExecutor
@@ -7,17 +7,27 @@ from typing import Any
 
 from topologies.health.observing.parameters import REQUEST_LIMITS
 from topologies.health.observing.slots import ClusterSlots
-from topologies.operations.reshard.cost import Headroom
 from topologies.operations.reshard.large_keys import large_from_bytes
+from topologies.operations.reshard.slot_weights import weigh
 from topologies.servers.key_connection import KeyLink
 from topologies.servers.node_connections import MOST_THREADS
-from topologies.servers.slot_keys import LargeKey, Size, estimate_sizes, large_keys_of
+from topologies.servers.slot_keys import LargeKey, Size, count_keys, large_keys_of
 from topologies.stack.inventory import Access
 
 
-def slot_sizes(access: Access, cluster: ClusterSlots, slots: Collection[int]) -> dict[int, Size]:
-    """Keys and estimated bytes of slots, in all databases."""
-    return {slot: size for sizes in _ask_owners(access, cluster, slots, estimate_sizes) for slot, size in sizes.items()}
+def slot_sizes(access: Access, cluster: ClusterSlots, slots: Collection[int], every_key: bool = False) -> dict[int, Size]:
+    """Keys and estimated bytes of slots, in all databases. With `every_key`, no sample is trusted."""
+
+    def sizes_at(link: KeyLink, wanted: list[int]) -> dict[int, Size]:
+        sizes = weigh(link, cluster.slots_of(link.node.name), every_key)
+        return {slot: sizes.get(slot, Size()) for slot in wanted}
+
+    return {slot: size for sizes in _ask_owners(access, cluster, slots, sizes_at) for slot, size in sizes.items()}
+
+
+def key_counts(access: Access, cluster: ClusterSlots, slots: Collection[int]) -> dict[int, int]:
+    """The number of keys in each of the slots that has any, in all databases."""
+    return {slot: count for counts in _ask_owners(access, cluster, slots, count_keys) for slot, count in counts.items()}
 
 
 def find_large_keys(access: Access, cluster: ClusterSlots, slots: Collection[int]) -> tuple[LargeKey, ...]:
@@ -40,15 +50,6 @@ def _longest_request(link: KeyLink) -> int | None:
         if name in REQUEST_LIMITS
     ]
     return min(filter(None, limits), default=None)
-
-
-def memory_headroom(cluster: ClusterSlots) -> dict[str, Headroom]:
-    """What each primary uses, and may use."""
-    return {
-        name: Headroom(info.used_memory_bytes, info.maxmemory_bytes)
-        for name in cluster.primaries
-        if (info := cluster.observation.of(name).info)
-    }
 
 
 def _ask_owners[T](

@@ -3,6 +3,7 @@
 from dataclasses import replace
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import MagicMock
 
 import pytest
 
@@ -35,6 +36,14 @@ def run_with(journal: Any) -> _Run:
     return _Run(access, fleet, journal, Limits(), print, lambda _: None)
 
 
+def without_guards(monkeypatch, run):
+    """They talk to servers, and have tests of their own."""
+    monkeypatch.setattr(module, "refusing_targets", lambda *_: ())
+    monkeypatch.setattr(module, "require_memory", lambda *_: None)
+    monkeypatch.setattr(module, "await_in_sync", lambda *_: {})
+    run.fleet, run._bar, run._msetex = MagicMock(), MagicMock(), MagicMock()
+
+
 def test_a_half_moved_slot_goes_forward_and_then_back_when_the_move_is_aborted() -> None:
     """It must not count as half moved again once it is on its way back: it would move to and fro for ever."""
     cluster = formed()
@@ -60,7 +69,7 @@ def test_no_slot_moves_while_the_stack_is_closed_for_a_restore(monkeypatch: pyte
 
 def moved(monkeypatch, found: int, is_target_restarted: bool, interruptions: int = 0):
     """The result of a move of one slot with 10 keys, of which `found` are at the target afterwards."""
-    cluster, counts, ids = formed(), [10, found], ["first"]
+    cluster, ids = formed(), ["first"]
 
     def migrate(*_):
         cluster.members["node-1-1"].slots, cluster.members["node-2-1"].slots = ((1, 5460),), ((0, 0), (5461, 10921))
@@ -75,12 +84,13 @@ def moved(monkeypatch, found: int, is_target_restarted: bool, interruptions: int
         return settled, "valkey"
 
     run = run_with(SimpleNamespace(half_moved=(), holder="test", start_at=lambda _: None))
-    monkeypatch.setattr(run, "_settle", lambda: seen(cluster))
+    monkeypatch.setattr(run, "settle", lambda: seen(cluster))
     monkeypatch.setattr(run, "_prepare", prepare)
     monkeypatch.setattr(module.time, "sleep", lambda _: None)
-    monkeypatch.setattr(arrivals_module, "slot_sizes", lambda *_: {0: Size(counts.pop(0), 100)})
+    monkeypatch.setattr(arrivals_module, "slot_sizes", lambda *_: {0: Size(10, 100)})
+    monkeypatch.setattr(arrivals_module, "key_counts", lambda *_: {0: found})
     monkeypatch.setattr(arrivals_module, "replication_id_of", lambda *_: ids[-1])
-    monkeypatch.setattr(module, "refusing_targets", lambda *_: ())
+    without_guards(monkeypatch, run)
     monkeypatch.setattr(module.atomic_migration, "migrate", migrate)
     return run.move(None, {0: "node-2-1"})
 
@@ -125,10 +135,11 @@ def test_slots_count_once_when_the_servers_go_on_after_an_interruption(monkeypat
             raise Unreachable("node-1-1 does not answer")
 
     run = run_with(SimpleNamespace(half_moved=(), holder="test", start_at=lambda _: None))
-    monkeypatch.setattr(run, "_settle", lambda: seen(cluster))
+    monkeypatch.setattr(run, "settle", lambda: seen(cluster))
     monkeypatch.setattr(run, "_prepare", lambda settled, _: (settled, "valkey"))
     monkeypatch.setattr(arrivals_module, "slot_sizes", lambda *_: {0: Size(10, 100), 1: Size(20, 200)})
-    monkeypatch.setattr(module, "refusing_targets", lambda *_: ())
+    monkeypatch.setattr(arrivals_module, "key_counts", lambda *_: {0: 10, 1: 20})
+    without_guards(monkeypatch, run)
     monkeypatch.setattr(module.atomic_migration, "migrate", migrate)
     monkeypatch.setattr(module.time, "sleep", lambda _: None)
     result = run.move(None, {0: "node-2-1", 1: "node-2-1"})
