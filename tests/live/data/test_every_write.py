@@ -122,6 +122,8 @@ def test_slots_that_were_moved_or_emptied(written, tmp_path):
         for stream in nodes[0].ask("SCAN", 0, "COUNT", 1000, "TYPE", "stream")[1]:
             nodes[0].ask("XACK", stream, "g", "4-1")  # Valkey does not migrate that a deleted entry is pending
         nodes[0].ask_all([("PERSIST", key) for key in nodes[0].ask("KEYS", "*")])  # MIGRATE shifts expiries by milliseconds
+        for node in nodes:
+            node.ask("CONFIG", "RESETSTAT")  # after MSETEX, slots would move key by key
         before = contents_of(cluster)
         nodes[0].ask("MSET", "{b}deleted", 1, "{b}changed", 1)
         move_to(last)

@@ -19,6 +19,7 @@ from topologies.repair.misplaced_keys import MisplacedKeysResult, move_misplaced
 from topologies.repair.problem_types import MisplacedKeys
 from topologies.servers.key_connection import KeyLink
 from topologies.servers.slot_keys import SEARCHED_KEYS, count_keys, list_keys
+from topologies.spec.server_bugs import ServerBug
 from topologies.stack.inventory import Access
 
 pytestmark = pytest.mark.live
@@ -54,7 +55,10 @@ def filled(access: Access) -> None:
 
 
 @pytest.fixture(autouse=True)
-def even_shares(access: Access) -> None:
+def even_shares(access: Access, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Also lets slots move atomically, as on a fixed server. The bug of the built one needs writes during the move."""
+    fixed = ServerBug("valkey", since="9.0.0", fixed_in=("9.0.0",))
+    monkeypatch.setattr("topologies.operations.reshard.method.MIGRATION_MIXES_DATABASES", fixed)
     carry_out(access, propose(access), report=lambda _: None)
 
 
