@@ -142,9 +142,13 @@ class KeyMover:
             thread.start()
         return threads
 
-    def end(self) -> None:
-        """Let every thread finish the group that it is moving, and wait for that."""
+    def end_soon(self) -> None:
+        """Let every thread finish the group that it is moving, and begin no other."""
         self.stop.set()
+
+    def end(self) -> None:
+        """The same, and wait for that."""
+        self.end_soon()
         for thread in self._threads:
             thread.join()
 

@@ -395,7 +395,7 @@ class _Run:
         """The threads wait for a target that hangs much longer than its failover should. The next round bars replicas again."""
         self._bar.keep(mover.absent_replicas.copy())
         if not mover.has_sent_uncopied and self._bar.lift_where_target_failed(self.observe()):
-            mover.stop.set()
+            mover.end_soon()
 
     def _guard_msetex(self, cluster: ClusterSlots, entry: JournalEntry, atomic: Collection[Move]) -> JournalEntry:
         def record(denials: Collection[Denial]) -> None:
@@ -506,7 +506,8 @@ class _Run:
         mover = KeyMover(self._access, cluster, self.journal, progress, self._limits, self._report, node_timeout)
         self._moving_by_keys = moves
         threads = mover.start(moves, sizes, half_moved)
-        standstill, moved = Deadline("keys to move", STANDSTILL_SECONDS), progress.keys
+        deadline = Deadline("keys to move", STANDSTILL_SECONDS)
+        moved = progress.keys
         try:
             while any(thread.is_alive() for thread in threads):
                 threads[0].join(POLL_SECONDS) if threads[0].is_alive() else time.sleep(POLL_SECONDS / 10)
@@ -514,10 +515,10 @@ class _Run:
                 self._watch(progress)
                 if progress.keys != moved:
                     moved = progress.keys
-                    standstill.restart()
-                elif not standstill.left:
+                    deadline.restart()
+                elif not deadline.left:
                     self._lift_bar_of_hung_target(mover)
-                    standstill.restart()
+                    deadline.restart()
         finally:
             mover.end()
             self.in_flight += mover.in_flight

@@ -83,7 +83,7 @@ class MsetexGuard:
             except Unreachable as error:
                 self._report(f"{name} could not allow MSETEX to {user} again: {error!s}; the next `up` does it")
             else:
-                self.temporary.remove((name, user))
+                self.temporary.discard((name, user))
 
     def _set_rule(self, denial: Denial, rule: str) -> None:
         name, user = denial

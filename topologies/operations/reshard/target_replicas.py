@@ -27,7 +27,7 @@ POLL_SECONDS = 0.01
 
 
 def absent_replicas(cluster: ClusterSlots, targets: Iterable[str]) -> dict[str, str]:
-    """The nodes in the shards of these primaries that do not answer or have no link, each with a sentence. Pure.
+    """The nodes in the shards of these primaries that do not answer or are not in sync, each with a sentence. Pure.
 
     A node that the cluster has forgotten is about to leave, and does not count.
     """
@@ -42,6 +42,8 @@ def absent_replicas(cluster: ClusterSlots, targets: Iterable[str]) -> dict[str, 
             link = cluster.observation.of(name).replication
             if link is None or not link.link_up:
                 absent[name] = f"{name} is not in sync with its primary {target}"
+            elif cluster.observation.of(name).missing_keys:
+                absent[name] = f"{name} lacks keys of its primary {target}"
     return absent
 
 
@@ -88,8 +90,12 @@ def one_copy_risk(lacking: Mapping[str, str], stack: str) -> Message:
 
 
 def barred_nodes(cluster: ClusterSlots) -> list[str]:
-    """The nodes that answer, and do not stand for election. Pure."""
-    return [name for name, view in cluster.views.items() if "nofailover" in view.me.flags]
+    """The nodes that answer, and do not stand for election. Pure.
+
+    One that is marked as lacking keys is barred for that reason, until `up` has repaired it.
+    """
+    barred = [name for name, view in cluster.views.items() if "nofailover" in view.me.flags]
+    return [name for name in barred if not cluster.observation.of(name).missing_keys]
 
 
 class ElectionBar:

@@ -64,3 +64,12 @@ def test_only_the_replicas_of_targets_have_to_answer():
     cluster = observed(formed(), 100, silent=REPLICA)
     assert list(absent_replicas(cluster, [TARGET])) == [REPLICA]
     assert absent_replicas(cluster, [SOURCE]) == {}
+
+
+def test_a_replica_that_is_barred_for_other_missing_keys_is_no_copy_and_stays_barred(bar):
+    def marked(cluster):
+        nodes = tuple(replace(node, missing_keys=5 * (node.name == REPLICA)) for node in cluster.observation.nodes)
+        return replace(cluster, observation=replace(cluster.observation, nodes=nodes))
+
+    assert list(absent_replicas(marked(observed(formed(), 100)), [TARGET])) == [REPLICA]
+    assert not bar.lift_where_target_failed(marked(observed(formed(), 100, silent=TARGET)))
