@@ -42,7 +42,7 @@ def given(source):
     return json.loads(secret["value"])
 
 
-@pytest.mark.parametrize(("encoding", "end"), [("utf-8", ""), ("utf-8", "\n"), ("utf-8-sig", "\r\n"), ("utf-16", "\r\n")])
+@pytest.mark.parametrize(("encoding", "end"), [("utf-8", ""), ("utf-8", "\n"), ("utf-8-sig", "\r\n")])
 def test_from_a_file(tmp_path, encoding, end):
     (file := tmp_path / "password").write_bytes(f"{PASSWORD}{end}".encode(encoding))
     assert given(lambda: {"file": str(file)}) == {"app": PASSWORD}

@@ -28,13 +28,14 @@ from topologies.spec.field_paths import (
     by_word,
     choices,
     is_section,
+    is_size,
     section_of,
     takes,
 )
 from topologies.spec.fields.stack import MAX_SECONDS, Spec, TopologyName
 from topologies.spec.ports_and_subnets import MAX_SHARDS
 from topologies.spec.spellings import time_unit
-from topologies.util.byte_sizes import parse_bytes, write_bytes
+from topologies.util.byte_sizes import write_bytes
 
 PAGE = PROJECT_FOLDER / "docs" / "guide" / "spec.md"
 TEMPLATE = Path(__file__).with_name("spec.md.in")
@@ -53,10 +54,6 @@ CHECKED_RANGES: Mapping[str, str] = {
 def constraints(info: FieldInfo) -> list[Any]:
     """Limits and validators of a field, with those of each type in a union."""
     return [*info.metadata, *(found for part in get_args(info.annotation) for found in FieldInfo.from_annotation(part).metadata)]
-
-
-def is_size(info: FieldInfo) -> bool:
-    return any(getattr(found, "func", None) is parse_bytes for found in constraints(info))
 
 
 def kind(path: str, info: FieldInfo) -> str:

@@ -85,7 +85,19 @@ def _paths_with_text(path: str, value: Any) -> Iterator[str]:
 
 
 def spec_argument(arguments: Sequence[str]) -> tuple[str | None, list[str]]:
-    """Split arguments into the spec file, if there is one, and Pulumi's options.
+    """Split arguments into the spec file, if there is one, and Pulumi's options. Raises UsageError for two files."""
+    file, options = _first_file(arguments)
+    second, _ = _first_file(options)
+    if second:
+        raise UsageError(
+            f"a stack has one spec, but both {file} and {second} are given; to lay one over the other, "
+            f"write `extends: {file}` in {second}, and name only that file"
+        )
+    return file, options
+
+
+def _first_file(arguments: Sequence[str]) -> tuple[str | None, list[str]]:
+    """The first word that is neither an option nor its value, and the other words.
 
     A word after one of Pulumi's options may be its value. There it counts as a spec after a known switch, and whenever it
     is named like a YAML file, unless the option's value may look so, too.

@@ -9,6 +9,7 @@ from rich.console import Console
 
 from topologies.commands._command import JsonOption, StackOption, make_console, print_json
 from topologies.commands._console import new_table
+from topologies.commands._numbers import rate_option
 from topologies.errors import ExitCode, InvalidInput
 from topologies.tuning.benchmark.measure import run as run_benchmark
 from topologies.tuning.benchmark.result import FIGURES, Comparison, LoadSettings, Result, Round, compare, read_result
@@ -26,7 +27,7 @@ def main(
         typer.Option("--compare", metavar="FILE", help="An earlier result (--json) to compare with.", show_default=False),
     ] = None,
     clients: Annotated[int, typer.Option(min=1, max=5000, help="Connections, spread over the primaries.")] = 24,
-    rate: Annotated[float, typer.Option(min=0, help="Requests per second; 0: as many as the stack answers.")] = 0,
+    rate: Annotated[float, rate_option("Requests per second; 0: as many as the stack answers.")] = 0,
     reads: Annotated[float, typer.Option(min=0, max=1, help="Part of the requests that are GET; the others are SET.")] = 0.8,
     size: Annotated[int, typer.Option(min=1, max=100_000, help="Bytes of a value.")] = 100,
     keys: Annotated[int, typer.Option(min=100, max=1_000_000, help="Number of keys; they expire after an hour.")] = 10_000,
@@ -61,7 +62,7 @@ def main(
 def _read(path: Path) -> Result:
     try:
         return read_result(read_user_text(path), str(path))
-    except (OSError, UnicodeDecodeError) as error:
+    except OSError as error:
         raise InvalidInput(f"{path} cannot be read: {error}; save the output of `benchmark --json` there") from None
 
 

@@ -8,7 +8,10 @@ import typer
 from topologies.commands._command import make_console
 from topologies.commands._spec_file import base_of
 from topologies.errors import ExitCode, InvalidInput
-from topologies.spec.load import parse_spec, read_text
+from topologies.spec.error_messages import MISSING
+from topologies.spec.load import check_document
+from topologies.spec.problems import SpecFindings
+from topologies.spec.spec_files import read_spec
 
 
 def main(
@@ -24,11 +27,15 @@ def main(
     console, worst = make_console(stderr=True), ExitCode.OK
     for file in files:
         try:
-            findings = parse_spec(read_text(file), source=str(file), base=base_of(file)).findings
+            document = read_spec(file)
+            findings = check_document(document, base=base_of(file)).findings
         except InvalidInput as error:
             console.print(str(error), markup=False)
             worst = ExitCode.INVALID
             continue
+        if "topology" not in document.data:
+            console.print(f"{file} has no topology, so it is checked as a base that other specs extend", markup=False)
+            findings = SpecFindings(tuple(problem for problem in findings.problems if problem.reason != MISSING))
         for finding in (*findings.problems, *findings.warnings):
             console.print(f"{file}: {'warning: ' if finding.is_warning else ''}{finding.located}", markup=False)
         if findings.problems:

@@ -6,7 +6,6 @@ Reads in calls of about 2 ms, so applications can go on. `--against` compares wi
 another.
 """
 
-import json
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -21,7 +20,7 @@ from topologies.data.digest import Comparison, Digest, compare_until_certain, of
 from topologies.data.server_digest import Watch
 from topologies.data.stack_digest import StackDigest, digest_stack
 from topologies.errors import ExitCode, UsageError
-from topologies.util.user_files import read_user_text
+from topologies.util.user_files import read_user_json
 
 
 def main(
@@ -59,7 +58,7 @@ def main(
 def earlier(path: Path) -> Digest:
     """A digest from the output of --json; raises UsageError when there is none in it."""
     try:
-        data = json.loads(read_user_text(path))
+        data = read_user_json(path)
         return of_data(data.get("total", data))
     except (OSError, ValueError, AttributeError) as error:
         raise UsageError(f"--against {path} cannot be read as the output of `digest --json`: {error}") from None

@@ -14,6 +14,7 @@ from rich.console import Console
 
 from topologies.commands._command import JsonOption, StackOption, make_console, new_app, print_json
 from topologies.commands._console import new_table
+from topologies.commands._numbers import HIGHEST_RATE, rate_option, seconds_option
 from topologies.drills import run_drills as drills
 from topologies.drills.definition import catalogue
 from topologies.drills.drill_file import drill_named, json_schema
@@ -53,9 +54,7 @@ ReportOption = Annotated[
 ]
 RepeatOption = Annotated[int, typer.Option(min=1, max=1000, help="How many times to repeat the fault.")]
 SeedOption = Annotated[int | None, typer.Option(min=0, help="Repeats the random choices of an earlier run.")]
-RateOption = Annotated[
-    float, typer.Option(min=0, help="Requests per second of all clients together; 0: as fast as answers come.")
-]
+RateOption = Annotated[float, rate_option("Requests per second of all clients together; 0: as fast as answers come.")]
 ClientsOption = Annotated[int, typer.Option(min=1, max=500, help="Concurrent clients; each shard gets at least one.")]
 ModeOption = Annotated[Literal["plain", "wait", "waitaof"], typer.Option(help="What a client does after each write.")]
 AcksOption = Annotated[
@@ -87,11 +86,9 @@ WithOption = Annotated[
     str | None,
     typer.Option("--with", metavar="COMMAND", help="Your own load: a shell line that gets REDIS_URL, and must exit with 0."),
 ]
-WarmUpOption = Annotated[
-    float, typer.Option("--with-warm-up", min=0, metavar="SECONDS", help="Minimum run time of --with before the fault.")
-]
+WarmUpOption = Annotated[float, seconds_option("--with-warm-up", help_text="Minimum run time of --with before the fault.")]
 WithTimeoutOption = Annotated[
-    float, typer.Option("--with-timeout", min=0, metavar="SECONDS", help="Time limit of --with after the heal, then SIGTERM.")
+    float, seconds_option("--with-timeout", help_text="Time limit of --with after the heal, then SIGTERM.")
 ]
 UpOption = Annotated[bool, typer.Option("--up/--no-up", help="End with a `pulumi up`, and check that it keeps all roles.")]
 
@@ -197,21 +194,23 @@ def against(
         str | None, typer.Option(metavar="COMMAND", help="A shell line that undoes it; it runs whatever happens.")
     ] = None,
     max_downtime: Annotated[
-        float | None, typer.Option(min=0, metavar="SECONDS", help="How long a shard may refuse writes; default: not judged.")
+        float | None, seconds_option(help_text="How long a shard may refuse writes; default: not judged.")
     ] = None,
     max_loss: Annotated[
         float | None,
-        typer.Option(min=0, metavar="SECONDS", help="Seconds of acknowledged writes that a shard may lose; default: not judged."),
+        seconds_option(help_text="Seconds of acknowledged writes that a shard may lose; default: not judged."),
     ] = None,
     timeout: Annotated[
         float,
-        typer.Option(metavar="SECONDS", help="Limit of each wait: for a new primary, for writes, for servers to settle."),
+        seconds_option(help_text="Limit of each wait: for a new primary, for writes, for servers to settle."),
     ] = TIMEOUT_SECONDS,
     watch: Annotated[
         float | None,
-        typer.Option(min=0, metavar="SECONDS", help="How long to watch after --inject; default: until a primary changes."),
+        seconds_option(help_text="How long to watch after --inject; default: until a primary changes."),
     ] = None,
-    rate: Annotated[float, typer.Option(metavar="N", help="Writes per second of all clients together, at most.")] = Load.rate,
+    rate: Annotated[
+        float, typer.Option(min=1, max=HIGHEST_RATE, metavar="N", help="Writes per second of all clients together, at most.")
+    ] = Load.rate,
     clients: ClientsOption = Load.clients,
     prefix: Annotated[str, typer.Option(metavar="TEXT", help="The beginning of the drill's keys.")] = KEY_PREFIX,
     password_file: Annotated[

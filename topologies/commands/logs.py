@@ -19,7 +19,9 @@ def main(
     stack: StackOption,
     node: Annotated[str | None, typer.Argument(metavar="NODE", help="One node; default: all.", show_default=False)] = None,
     follow: Annotated[bool, typer.Option("--follow", "-f", help="Print new lines until Ctrl-C, also across restarts.")] = False,
-    tail: Annotated[int, typer.Option(min=1, metavar="N", help="Start with the last N lines of each node.")] = 100,
+    tail: Annotated[
+        int, typer.Option(min=1, max=10_000_000, metavar="N", help="Start with the last N lines of each node.")
+    ] = 100,
 ) -> ExitCode:
     """Show the logs of the nodes, also of stopped ones, merged in order of time. Exit code 69 when one cannot be read."""
     inventory = stack.access().inventory

@@ -1,12 +1,12 @@
 """Shows what a spec would create, without Docker: nodes, addresses, ports, volumes, memory, guarantees, warnings."""
 
 import os
-import sys
 from dataclasses import replace
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, Any
 
 import typer
+import yaml
 
 from topologies.commands._command import JsonOption, make_console, print_json
 from topologies.commands._spec_file import base_of, name_of_file, overrides_of
@@ -19,7 +19,12 @@ from topologies.plan.text_view import plan_data, plan_view
 from topologies.security.ca_folder import ca_folder, read_ca_folder
 from topologies.spec.app_commands import exposure_notes
 from topologies.spec.engine_candidates import as_new_stack, planning_notes
-from topologies.spec.load import decode, parse_spec, read_text
+from topologies.spec.field_paths import may_be_secret, names_in
+from topologies.spec.load import check_document
+from topologies.spec.overrides import overridden
+from topologies.spec.problems import HIDDEN
+from topologies.spec.spec_files import read_spec, spec_document
+from topologies.util.user_files import LARGEST_CONFIGURATION, read_piped_text
 
 STDIN = "-"
 PREVIEW = "preview"
@@ -45,6 +50,9 @@ def main(
         list[str] | None,
         typer.Option("--set", metavar="PATH=VALUE", help="Override one field, as `up --set` does. Repeatable."),
     ] = None,
+    merged: Annotated[
+        bool, typer.Option("--merged", help="Print the spec with its bases and overrides in it, and without secrets.")
+    ] = False,
 ) -> ExitCode:
     """Check a spec and show what it would create, without touching Docker.
 
@@ -56,8 +64,8 @@ def main(
     memory = machine_memory_bytes()
     overrides = overrides_of(settings or [])
     try:
-        text = decode(sys.stdin.buffer.read(), source) if file == STDIN else read_text(Path(file))
-        loaded = parse_spec(text, overrides, source=source, stack=name, base=base)
+        document = spec_document(read_piped_text(LARGEST_CONFIGURATION), source) if file == STDIN else read_spec(Path(file))
+        loaded = check_document(document, overrides, stack=name, base=base)
     except InvalidInput as error:
         if json:
             print_json({"valid": False, "problems": [{"message": str(error)}], "warnings": []})
@@ -69,6 +77,9 @@ def main(
     loaded.findings.raise_if_invalid(source)
     if loaded.spec is None:
         raise InvalidInput(f"{source} is not a valid spec")
+    if merged:
+        _print_fields(_without_secrets(overridden(document, overrides).data), json)
+        return ExitCode.OK
     findings = replace(loaded.findings, warnings=(*loaded.findings.warnings, *too_much_for(memory, loaded.spec)))
     findings = replace(findings, notes=(*planning_notes(loaded.spec.engine), *exposure_notes(loaded.spec.app_commands)))
     plan = make_plan(as_new_stack(loaded.spec), name, addressing_of(loaded.spec, preferred_index(name)))
@@ -82,3 +93,20 @@ def main(
         is_version_assumed = bool(engine.image) and engine.is_version_open
         console.print(plan_view(plan, findings, console.width, memory, is_version_assumed=is_version_assumed))
     return ExitCode.OK
+
+
+def _without_secrets(value: Any, path: tuple[str, ...] = ()) -> Any:
+    """Hide the secrets in the fields of a spec, because a pipeline logs what `plan` prints."""
+    field = ".".join(path)
+    if value is None or (path and not may_be_secret(field)):
+        return value
+    if isinstance(value, dict) and names_in(field):
+        return {name: _without_secrets(item, (*path, name)) for name, item in value.items()}
+    return HIDDEN
+
+
+def _print_fields(fields: dict[str, Any], as_json: bool) -> None:
+    if as_json:
+        print_json(fields)
+    else:
+        print(yaml.safe_dump(fields, sort_keys=False, allow_unicode=True), end="")

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from topologies.commands._command import make_console
+from topologies.commands._numbers import seconds_option
 from topologies.commands._spec_file import overrides_of
 from topologies.docker.engine.docker_client import docker_client
 from topologies.docker.images.provide import provide_image
@@ -57,7 +58,7 @@ def main(
     fault: Annotated[str | None, typer.Option(metavar="NAME", help=f"While the command runs: {FAULT_WORDS}.")] = None,
     after: Annotated[
         float | None,
-        typer.Option(min=0, metavar="SECONDS", help="When the fault comes; default: once the command uses Redis."),
+        seconds_option(help_text="When the fault comes; default: once the command uses Redis."),
     ] = None,
     settings: Annotated[
         list[str] | None, typer.Option("--set", metavar="PATH=VALUE", help="Override one field of the spec. Repeatable.")

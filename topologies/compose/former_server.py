@@ -9,13 +9,15 @@ from typing import Any
 from topologies.errors import InvalidInput
 from topologies.spec.engine_versions import EngineName
 from topologies.spec.ports_and_subnets import DATA_PORT
-from topologies.util.user_files import read_user_text
+from topologies.util.byte_sizes import format_bytes
+from topologies.util.user_files import LARGEST_CONFIGURATION, read_user_text
 
 ReadFile = Callable[[str], str | None]
 """Returns the text of a file by the path that the server uses; None if it is not available."""
 WORD = re.compile(r"""\s*(?:"((?:\\.|[^"\\])*)"|'((?:\\'|[^'])*)'|([^\s"']+))(?=\s|$)""", re.ASCII)
 ESCAPES = {b"n": b"\n", b"r": b"\r", b"t": b"\t", b"b": b"\b", b"a": b"\a"}
-DEEPEST_INCLUDE = 10
+MOST_FILES = 100
+"""Of one configuration. A file counts each time that it is included."""
 
 
 @dataclass
@@ -40,6 +42,8 @@ class FormerServer:
     verified_password: str | None = field(default=None, repr=False)
     is_open: bool = False
     app_commands: Sequence[str] = ()
+    _files: int = field(default=0, init=False, repr=False, compare=False)
+    _characters: int = field(default=0, init=False, repr=False, compare=False)
 
     def value(self, name: str, default: str = "") -> str:
         """The value that counts, which is the last one."""
@@ -59,12 +63,21 @@ class FormerServer:
             return None
         return self.value("requirepass") or (None if self.unread else "")
 
-    def read_conf(self, path: str, read: ReadFile, depth: int = 0) -> None:
-        text = read(path) if depth < DEEPEST_INCLUDE else None
+    def read_conf(self, path: str, read: ReadFile) -> None:
+        """Read a file and those that it includes. Raises InvalidInput."""
+        text = read(path)
         if text is None:
             self.unread.append(f"the file {path}")
-        for name, *words in _lines(text or "", path):
-            self.add(name, words, read, depth)
+            return
+        self._files += 1
+        self._characters += len(text)
+        if self._files > MOST_FILES or self._characters > LARGEST_CONFIGURATION:
+            raise InvalidInput(
+                f"with {path}, the configuration passes the limit of {MOST_FILES} files or "
+                f"{format_bytes(LARGEST_CONFIGURATION)}; does a file include itself?"
+            )
+        for name, *words in _lines(text, path):
+            self.add(name, words, read)
 
     def read_arguments(self, arguments: Sequence[str], read: ReadFile) -> None:
         """Read the command line after the program: a file, then options such as `--save 60 1` or `"--save 60 1"`."""
@@ -82,9 +95,9 @@ class FormerServer:
         for name, *words in options:
             self.add(name, words, read)
 
-    def add(self, name: str, words: list[str], read: ReadFile, depth: int = 0) -> None:
+    def add(self, name: str, words: list[str], read: ReadFile) -> None:
         if name.lower() == "include":
-            self.read_conf(" ".join(words), read, depth + 1)
+            self.read_conf(" ".join(words), read)
         else:
             self.directives.append((name.lower(), words))
 
@@ -97,7 +110,7 @@ def server_of_conf(file: Path) -> FormerServer:
 
 def read_if_present(file: Path) -> str | None:
     try:
-        return read_user_text(file, "replace")
+        return read_user_text(file, LARGEST_CONFIGURATION, errors="replace")
     except OSError:
         return None
 
@@ -105,14 +118,15 @@ def read_if_present(file: Path) -> str | None:
 def _lines(text: str, source: str) -> Iterator[list[str]]:
     """The words of each line, split as the server does. No error shows a line, because it may hold a password."""
     for number, line in enumerate(text.split("\n"), start=1):
-        rest = line.strip()
-        if not rest or rest.startswith("#"):
+        code = line.strip()
+        if not code or code.startswith("#"):
             continue
         words = []
-        while word := WORD.match(rest):
+        position = 0
+        while word := WORD.match(code, position):
             words.append(_unquoted(word))
-            rest = rest[word.end() :]
-        if rest or not re.fullmatch(r"[\w.-]+", words[0], re.ASCII):
+            position = word.end()
+        if position < len(code) or not re.fullmatch(r"[\w.-]+", words[0], re.ASCII):
             raise InvalidInput(f"line {number} of {source} is no setting of a server; check its name and its quotes")
         yield words
 

@@ -9,6 +9,7 @@ import yaml
 
 from topologies.errors import NotOurs
 from topologies.remedies import Remedy
+from topologies.util.user_files import read_user_text
 
 MARK = "# Written by redis-topologies; checksum "
 EXPLANATION = f"# These services lead to stacks. `{Remedy.UNDO_COMPOSE().command()}` gives you your own ones back.\n"
@@ -70,7 +71,10 @@ _Loader.add_constructor(RESET_TAG, lambda _loader, _node: _Reset())
 
 
 def is_generated(file: Path) -> bool:
-    return file.is_file() and file.read_bytes().startswith(MARK.encode())
+    if not file.is_file():
+        return False
+    with file.open("rb") as content:
+        return content.read(len(MARK)) == MARK.encode()
 
 
 def read_override(file: Path) -> dict[str, Any]:
@@ -78,7 +82,7 @@ def read_override(file: Path) -> dict[str, Any]:
     empty: dict[str, Any] = {section: {} for section in SECTIONS}
     if not file.exists() and not file.is_symlink():
         return empty
-    first, _, body = (file.read_text(encoding="utf-8", errors="replace") if file.is_file() else "").partition("\n")
+    first, _, body = (read_user_text(file, errors="replace") if is_generated(file) else "").partition("\n")
     if first != MARK + _checksum(body):
         raise NotOurs(f"{file} was written or edited by hand, and was left as it is; rename it, and run the command again")
     content: dict[str, Any] = yaml.load(body, _Loader)  # noqa: S506 - a SafeLoader

@@ -14,6 +14,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
+from topologies.compose.file_limits import require_within_limits
 from topologies.compose.override_file import is_generated
 from topologies.compose.starts import LABEL, Start, list_starts
 from topologies.docker.engine.docker_client import docker_client
@@ -32,9 +33,15 @@ DEFAULT_OVERRIDES = (
 """Compose reads the first that exists of each list."""
 OLDEST_COMPOSE = (2, 24, 4)
 """The first with the tag `!override`."""
+CONFIG_SECONDS = 60
+"""For what the limits of a file do not cover: the files that it includes, which may be remote."""
 SERVER_IMAGE = re.compile(r"(?:.*/)?(?:redis|valkey)(?:-stack|-stack-server|-bundle|-server|-cluster)?(?:[:@][^/]*)?")
 SERVER_PROGRAM = re.compile(r"\b(?:redis|valkey)-server\b")
 OTHER_PROGRAM = re.compile(r"-sentinel\b|(?:redis|valkey)-(?:cli|benchmark)\b")
+
+
+class _TooSlow(InvalidInput):
+    """Unlike after a refusal of Compose, another attempt would not help."""
 
 
 @dataclass(frozen=True)
@@ -207,9 +214,13 @@ def resolve(
     files: Sequence[Path], env_files: Sequence[Path] = (), given_name: str = "", variables: Mapping[str, str] | None = None
 ) -> ComposeProject:
     """Resolve the services of all profiles that can run. Raises InvalidInput with Compose's reason."""
+    for file in files:
+        require_within_limits(file)
     command = _command(files, env_files, given_name)
     try:
         parts = [_config([*command, "--profile=*"], "--format=json", variables=variables)]
+    except _TooSlow:
+        raise
     except InvalidInput:
         parts = _config_by_profile(command, variables)
     config = json.loads(parts[0].stdout)
@@ -244,15 +255,22 @@ def _config(
     command: Sequence[str], *options: str, text: str = "", variables: Mapping[str, str] | None = None
 ) -> subprocess.CompletedProcess[str]:
     """Run `docker compose config`, with `text` as its standard input."""
-    done = subprocess.run(
-        [*command, "config", *options],
-        env={**os.environ, **(variables or {})},
-        input=text,
-        capture_output=True,
-        encoding="utf-8",
-        errors="replace",
-        check=False,
-    )
+    try:
+        done = subprocess.run(
+            [*command, "config", *options],
+            env={**os.environ, **(variables or {})},
+            input=text,
+            capture_output=True,
+            encoding="utf-8",
+            errors="replace",
+            timeout=CONFIG_SECONDS,
+            check=False,
+        )
+    except subprocess.TimeoutExpired:
+        raise _TooSlow(
+            f"Docker Compose has not read the project within the limit of {CONFIG_SECONDS} s; "
+            "`docker compose config` must work first"
+        ) from None
     if done.returncode:
         reason = " ".join(line for line in done.stderr.splitlines() if "level=warning" not in line)
         raise InvalidInput(f"Docker Compose cannot read the project: {reason}; `docker compose config` must work first")

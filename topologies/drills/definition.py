@@ -134,7 +134,7 @@ def read(path: Path) -> Drill:
     """Read a drill from its file; raises InvalidInput with every problem."""
     try:
         data: Any = yaml.safe_load(read_user_text(path))
-    except (yaml.YAMLError, OSError, UnicodeDecodeError) as error:
+    except (yaml.YAMLError, OSError) as error:
         raise InvalidInput(f"{path.name} cannot be read: {error}") from None
     if not isinstance(data, Mapping):
         raise InvalidInput(f"{path.name} is not a drill: it has no fields")

@@ -20,7 +20,7 @@ from topologies.spec.field_paths import near, takes
 from topologies.spec.problems import show
 from topologies.spec.spellings import as_number
 from topologies.spec.yaml_reader import EXTENSION, YamlDocument, read_yaml
-from topologies.util.user_files import read_user_text
+from topologies.util.user_files import LARGEST_CONFIGURATION, read_user_text
 
 SUFFIXES = (".yaml", ".yml")
 ONE_PRIMARY = re.compile(r"primary( of shard [0-9]+)?")
@@ -94,8 +94,8 @@ def drill_named(name: str | Path) -> Drill:
 def read_drill_file(path: Path) -> Drill:
     """Raises InvalidInput with every problem and its line."""
     try:
-        document = read_yaml(read_user_text(path), str(path))
-    except (OSError, UnicodeDecodeError) as error:
+        document = read_yaml(read_user_text(path, LARGEST_CONFIGURATION), str(path))
+    except OSError as error:
         raise InvalidInput(f"{path} cannot be read: {error}") from None
     if not isinstance(document.data, Mapping):
         raise InvalidInput(f"{path} is not a drill, because it has no fields; begin with `fault: {{do: crash}}`")

@@ -79,5 +79,5 @@ def _require_readable(ca: str, certificate: str, problem: str) -> None:
 def _read(file: Path, reader: Callable[[Path], str]) -> str:
     try:
         return reader(file)
-    except (OSError, UnicodeDecodeError) as error:
+    except OSError as error:
         raise InvalidInput(f"{file} cannot be read: {error}") from None

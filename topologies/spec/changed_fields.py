@@ -3,12 +3,13 @@
 import json
 from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import Any, get_args
+from typing import Any
 
 from pydantic import BaseModel
 
+from topologies.spec.field_paths import is_size
 from topologies.spec.fields.stack import Spec
-from topologies.util.byte_sizes import parse_bytes, write_bytes
+from topologies.util.byte_sizes import write_bytes
 
 
 @dataclass(frozen=True)
@@ -62,7 +63,7 @@ def _values(model: BaseModel, prefix: str = "") -> Iterator[tuple[str, str]]:
         if isinstance(value, BaseModel) and isinstance(dumped.get(name), dict):
             yield path, "on"
             yield from _values(value, f"{path}.")
-        elif isinstance(value, int) and _is_size((field.annotation, *field.metadata)):
+        elif isinstance(value, int) and is_size(field):
             yield path, write_bytes(value)
         else:
             yield from _plain_values(dumped.get(name), path)
@@ -76,7 +77,3 @@ def _plain_values(value: Any, path: str) -> Iterator[tuple[str, str]]:
         yield path, f"{value:g}"
     elif value is not None:
         yield path, value if value and isinstance(value, str) else json.dumps(value)
-
-
-def _is_size(annotations: tuple[Any, ...]) -> bool:
-    return any(getattr(part, "func", None) is parse_bytes or _is_size(get_args(part)) for part in annotations)

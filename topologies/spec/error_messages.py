@@ -8,6 +8,7 @@ from pydantic_core import ErrorDetails
 
 from topologies.remedies import guide
 from topologies.spec.field_paths import (
+    EXTENDS,
     FREE_SECTIONS,
     all_fields,
     bounds,
@@ -22,6 +23,8 @@ from topologies.spec.field_paths import (
 from topologies.spec.problems import HIDDEN, NO_VALUE, SpecFinding, show
 from topologies.spec.spellings import as_flag, time_unit
 
+MISSING = "is missing"
+"""The reason of a finding about a required field."""
 SAVE_POINTS = "write save points as [seconds, changes], for example [[3600, 1], [60, 10000]]"
 _PATTERNS = {
     "engine.version": ("must be major.minor", 'write for example version: "8.8"'),
@@ -95,7 +98,7 @@ def _unknown(location: tuple[int | str, ...]) -> SpecFinding:
     section, name = path_of(location[:-1]), str(location[-1])
     known = names_in(section)
     where = f"a field of {section}" if section else "a field of a spec"
-    meant = near(name, known)
+    meant = near(name, known if section or name == EXTENDS else (*known, EXTENDS))
     if section == "network" and name in _OF_COMPOSE_NETWORKS:
         remedy = f"a stack has a network of its own; to use it from a Compose project, see {guide('compose')}"
     elif meant:
@@ -134,7 +137,7 @@ def _explain(error: ErrorDetails, data: Mapping[str, Any]) -> SpecFinding:
     if info is None:
         return SpecFinding(path_of(location) or "spec", value, f"which is refused: {error['msg']}", f"see {guide('spec')}")
     if kind == "missing" and field == path_of(location):
-        return SpecFinding(field, NO_VALUE, "is missing", _options(field, info))
+        return SpecFinding(field, NO_VALUE, MISSING, _options(field, info))
     shown, value = _outermost(location, field, value, data)
     return SpecFinding(shown, HIDDEN if may_be_secret(field) else value, *_judgement(error, field, info, shown))
 

@@ -11,6 +11,7 @@ from pydantic import BaseModel, SecretStr
 from pydantic.fields import FieldInfo
 
 from topologies.spec.fields.stack import Spec
+from topologies.util.byte_sizes import parse_bytes
 
 FREE_SECTIONS = ("parameters", "users")
 """Sections whose keys are not fields of the spec: names of server parameters, names of users."""
@@ -18,6 +19,8 @@ FREE_SECTIONS = ("parameters", "users")
 NAMED_SECTIONS = ("hosts", "passwords")
 """Sections with entries that all have the same fields, each under a name that the user gives it."""
 ANY_NAME = "NAME"
+EXTENDS = "extends"
+"""Names the base of a file. It is no field of the spec that the files make together."""
 
 
 def _types(annotation: Any) -> Iterator[Any]:
@@ -86,6 +89,15 @@ def choices(info: FieldInfo) -> tuple[str, ...]:
 def takes(info: FieldInfo, *kinds: type) -> bool:
     """Whether a field accepts values of one of these types."""
     return any(part in kinds for part in _types(info.annotation))
+
+
+def is_size(info: FieldInfo) -> bool:
+    """Whether a field is a number of bytes."""
+    return _parses_bytes((info.annotation, *info.metadata))
+
+
+def _parses_bytes(annotations: tuple[Any, ...]) -> bool:
+    return any(getattr(part, "func", None) is parse_bytes or _parses_bytes(get_args(part)) for part in annotations)
 
 
 def may_be_secret(field: str) -> bool:

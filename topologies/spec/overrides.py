@@ -1,13 +1,14 @@
 """Single fields of a spec that are set elsewhere, by `up --set persistence.aof.fsync=always` or `pulumi config set`."""
 
+import copy
 import json
 from collections.abc import Iterator, Mapping
-from typing import Any
 
 from topologies.errors import InvalidInput
 from topologies.remedies import Remedy
 from topologies.spec.error_messages import path_of
 from topologies.spec.field_paths import FREE_SECTIONS, all_fields, general_path, listed, names_in, near
+from topologies.spec.merging import merge, remove
 from topologies.spec.problems import NO_VALUE, SpecFinding
 from topologies.spec.spellings import standard_spelling
 from topologies.spec.yaml_reader import YamlDocument, read_yaml
@@ -19,6 +20,13 @@ def apply_overrides(document: YamlDocument, overrides: Mapping[str, str]) -> Non
     """Put overrides (field path -> YAML) into the data of a spec; adds to its problems what is wrong with them."""
     for name in sorted(overrides, key=lambda name: (name.count("."), name)):  # a section before its fields
         document.problems += _apply(document, name, overrides[name])
+
+
+def overridden(document: YamlDocument, overrides: Mapping[str, str]) -> YamlDocument:
+    """A copy of a document with the overrides in it."""
+    changed = YamlDocument(copy.deepcopy(document.data), dict(document.lines), list(document.problems))
+    apply_overrides(changed, overrides)
+    return changed
 
 
 def describe_overrides(stack: str, overrides: Mapping[str, str]) -> str:
@@ -36,7 +44,7 @@ def _apply(document: YamlDocument, name: str, text: str) -> Iterator[SpecFinding
     if general_path(path_of(parts)) not in all_fields() and not in_free_section:
         yield _unknown(name)
         return
-    if parts[0] == "users" and in_free_section:
+    if parts[0] == "users" and in_free_section and text != "null":
         text = json.dumps(text)  # ACL rules are text, though & and * have a meaning in YAML
     try:
         value = read_yaml(text, f"the override {name}", parts)
@@ -44,29 +52,25 @@ def _apply(document: YamlDocument, name: str, text: str) -> Iterator[SpecFinding
         yield SpecFinding(name, text, f"but {error!s}", "quote it", where=PLACE)
         return
     yield from value.problems
-    document.lines.update(dict.fromkeys((path_of(parts), *value.lines), PLACE))
+    if parts in value.nulls:
+        remove(document, parts)
+        return
     section = document.data
     for part in parts[:-1]:
-        if section.get(part) is None:
-            section[part] = {}
-        section = section[part]
+        section = {} if section.get(part) is None else section[part]
         if not isinstance(section, dict):
             return  # the section itself is wrong, which is reported with it
-    last = parts[-1]
-    section[last] = _merged(section.get(last), standard_spelling(value.data, parts))
+    data = standard_spelling(value.data, parts)
+    for part in reversed(parts):
+        data = {part: data}
+    lines = dict.fromkeys((path_of(parts), *value.lines), PLACE)
+    merge(document, YamlDocument(data, lines, nulls=value.nulls))
 
 
 def _path(name: str) -> tuple[str, ...]:
     """The path of an override; names of server parameters and users may contain dots."""
     head, _, rest = name.partition(".")
     return (head, rest) if head in FREE_SECTIONS and rest else tuple(name.split("."))
-
-
-def _merged(old: Any, new: Any) -> Any:
-    """A mapping changes the fields that it names; any other value replaces the old one."""
-    if isinstance(old, dict) and isinstance(new, dict):
-        return old | {key: _merged(old.get(key), value) for key, value in new.items()}
-    return new
 
 
 def _unknown(name: str) -> SpecFinding:

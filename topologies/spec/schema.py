@@ -11,12 +11,14 @@ from typing import Any
 from topologies.paths import PACKAGE, PROJECT_FOLDER
 from topologies.spec.arguments_text import arguments_text
 from topologies.spec.durations import DURATION_PATTERN, SHORT_PATTERN
+from topologies.spec.field_paths import EXTENDS
 from topologies.spec.fields.stack import Spec
 from topologies.spec.spellings import SHORTHANDS, UNIT_SECONDS
 from topologies.spec.yaml_reader import EXTENSION
 
 SCHEMA_FILE = PROJECT_FOLDER / "configs" / "spec.schema.json"
 ARGUMENTS_FILE = PACKAGE / "spec" / "arguments.py"
+NULL = {"type": "null"}
 
 
 def _without_titles(value: Any) -> Any:
@@ -56,15 +58,36 @@ def _allow_other_spellings(schema: dict[str, Any]) -> None:
 
 
 def json_schema() -> dict[str, Any]:
-    """The schema as plain data."""
+    """The schema of a whole spec."""
     schema = _without_titles(Spec.model_json_schema(mode="validation"))
     _allow_other_spellings(schema)
     return {"$schema": "https://json-schema.org/draft/2020-12/schema", "title": "Spec of a Redis topology", **schema}
 
 
+def file_schema() -> dict[str, Any]:
+    """The schema of one file, which may be a base or extend one: no field is required, and each may be `null`."""
+    schema = json_schema()
+    for section in (schema, *schema["$defs"].values()):
+        section.pop("required", None)
+        section["properties"] = {name: _or_null(field) for name, field in section["properties"].items()}
+    extends = {"type": "string", "description": "another spec file, relative to this one, whose fields this one changes"}
+    schema["properties"] = {EXTENDS: extends, **schema["properties"]}
+    return schema
+
+
+def _or_null(field: dict[str, Any]) -> dict[str, Any]:
+    """The schema of a field with `null` allowed for it, and for its entries if it is a mapping."""
+    notes = {key: item for key, item in field.items() if key in ("description", "default")}
+    value = {key: item for key, item in field.items() if key not in notes}
+    if isinstance(value.get("additionalProperties"), dict):
+        value["additionalProperties"] = _or_null(value["additionalProperties"])
+    kinds = value["anyOf"] if value.keys() == {"anyOf"} else [value]
+    return {"anyOf": kinds if NULL in kinds else [*kinds, NULL], **notes}
+
+
 def schema_text() -> str:
     """The schema as it is committed."""
-    return json.dumps(json_schema(), indent=2) + "\n"
+    return json.dumps(file_schema(), indent=2) + "\n"
 
 
 if __name__ == "__main__":

@@ -21,6 +21,7 @@ MOST_VALUES = 20_000
 _TAG = "tag:yaml.org,2002:"
 _BOOL = {"true": True, "false": False}
 _MERGE = "<<"
+_NULL = object()
 EXTENSION = "x-"
 _PASTED = (
     ("\t", "replace the tab in line {} with spaces"),
@@ -30,10 +31,21 @@ _PASTED = (
 )
 
 
+class _TooManyValues(Exception):
+    pass
+
+
 class _Loader(yaml.SafeLoader):
     """Recognises plain values as YAML 1.2 does, and schedules without quotes, which YAML refuses: `@daily`, `*/5 * * * *`."""
 
     yaml_implicit_resolvers = {}  # noqa: RUF012 - PyYAML's own class attribute
+    _nodes = 0
+
+    def compose_node(self, parent: yaml.Node | None, index: yaml.Node | int | None) -> yaml.Node:
+        self._nodes += 1
+        if self._nodes > 2 * MOST_VALUES:  # names are nodes, too
+            raise _TooManyValues
+        return super().compose_node(parent, index)
 
     def check_plain(self) -> bool:
         return self.peek() == "@" or bool(super().check_plain())
@@ -57,11 +69,16 @@ for _name, _pattern, _first in (
 
 @dataclass
 class YamlDocument:
-    """One document: its data, the line of each field by path, and what is wrong with single fields."""
+    """One document: its data, the line of each field by path, and what is wrong with single fields.
+
+    `nulls` are the fields whose value is `null` or `~`, and `blanks` those with nothing after the colon. Both are None in `data`.
+    """
 
     data: Any = None
     lines: dict[str, str] = field(default_factory=dict)
     problems: list[SpecFinding] = field(default_factory=list)
+    nulls: list[tuple[str, ...]] = field(default_factory=list)
+    blanks: list[tuple[str, ...]] = field(default_factory=list)
 
 
 def read_yaml(text: str, source: str, path: tuple[str, ...] = ()) -> YamlDocument:
@@ -71,9 +88,25 @@ def read_yaml(text: str, source: str, path: tuple[str, ...] = ()) -> YamlDocumen
         reader.document.data = reader.read(_compose(text, source), path)
     except RecursionError:
         raise InvalidInput(f"{source} refers to itself by an alias (*name); write the values out") from None
-    if reader.count > MOST_VALUES:
-        raise InvalidInput(f"{source} has more than {MOST_VALUES} values, so it is not a spec; does it use aliases (*name)?")
-    return reader.document
+    except _TooManyValues:
+        raise InvalidInput(f"{source} has more than the limit of {MOST_VALUES} values; does it use aliases (*name)?") from None
+    document = reader.document
+    document.data = _without_marks(document.data, path, document)
+    return document
+
+
+def _without_marks(value: Any, path: tuple[str, ...], document: YamlDocument) -> Any:
+    """Replace each `_NULL` with None, and note the nulls and blanks. Only now is it known which ones a `<<:` has left."""
+    if isinstance(value, dict):
+        return {name: _without_marks(item, (*path, name), document) for name, item in value.items()}
+    if isinstance(value, list):
+        return [_without_marks(item, path, YamlDocument()) for item in value]
+    if value is _NULL:
+        document.nulls.append(path)
+        return None
+    if value is None:
+        document.blanks.append(path)
+    return value
 
 
 def _compose(text: str, source: str) -> yaml.Node | None:
@@ -87,7 +120,7 @@ def _compose(text: str, source: str) -> yaml.Node | None:
     except yaml.YAMLError as error:
         raise InvalidInput(f"{source} is not YAML: {' '.join(str(error).split())}; save it as plain UTF-8 text") from None
     except RecursionError:
-        raise InvalidInput(f"{source} is nested too deeply for a spec; write it flat") from None
+        raise InvalidInput(f"{source} is nested too deeply; write it flat") from None
 
 
 def _remedy(text: str) -> str:
@@ -110,7 +143,7 @@ class _Reader:
     def read(self, node: yaml.Node | None, path: tuple[str, ...]) -> Any:
         self.count += 1
         if self.count > MOST_VALUES:
-            return None
+            raise _TooManyValues
         if isinstance(node, yaml.MappingNode):
             return self._mapping(node, path)
         if isinstance(node, yaml.SequenceNode):
@@ -136,7 +169,7 @@ class _Reader:
             found[name] = self.read(value, inner)
         for merge in merges:
             if isinstance(merge, yaml.MappingNode):
-                found |= {name: value for name, value in (self.read(merge, path) or {}).items() if name not in found}
+                found |= {name: value for name, value in self.read(merge, path).items() if name not in found}
             else:
                 self._refuse(path, f"has a {_MERGE} that names no mapping", f"write {_MERGE}: *name for a mapping marked &name")
         return found
@@ -146,7 +179,7 @@ class _Reader:
         if path[:1] == ("users",) and _has_anchor(node):
             self._refuse(path, "begins with &, which YAML takes for the name of an anchor", "put quotes around the rules")
         if kind == "null":
-            return None
+            return _NULL if text else None
         if kind in ("bool", "int", "float") and not is_text_field(path):
             return _value(kind, text.lower())
         if kind not in ("str", "bool", "int", "float"):

@@ -10,12 +10,13 @@ from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 
+from topologies.errors import InvalidInput
 from topologies.stack.spec_project import SpecStack
 from topologies.stack.stack import Stack
 from topologies.util.user_files import read_user_text
 
 SUFFIXES = (".yaml", ".yml")
-TOPOLOGY_FIELD = re.compile(r"""^(?:\{\s*)?["']?topology["']?\s*:""", re.MULTILINE)
+SPEC_FIELD = re.compile(r"""^(?:\{\s*)?["']?(?:topology["']?\s*:|extends["']?\s*:.*\.ya?ml\b)""", re.MULTILINE)
 
 
 def doubt_about(stack: Stack) -> str | None:
@@ -58,7 +59,7 @@ def _places(stack: SpecStack, here: Path) -> Iterable[Iterable[Path]]:
 def _specs_among(files: Iterable[Path]) -> list[Path]:
     specs = set()
     for file in files:
-        with suppress(OSError, ValueError):  # what is missing or unreadable is not the user's spec
-            if file.is_file() and TOPOLOGY_FIELD.search(read_user_text(file)):
+        with suppress(OSError, InvalidInput):  # what is missing or unreadable is not the user's spec
+            if file.is_file() and SPEC_FIELD.search(read_user_text(file)):
                 specs.add(file.resolve())
     return sorted(specs)

@@ -8,7 +8,7 @@ from typing import Any
 from topologies.errors import InvalidInput, UsageError
 from topologies.stack.kept import CREDENTIALS_TYPE
 from topologies.stack.pulumi_cli.state_file import revealed
-from topologies.util.user_files import read_user_text
+from topologies.util.user_files import read_user_json
 
 COMPONENT_TYPE = "redis:topology:Topology"
 """Part of the URN of every resource below it: a type per topology would replace everything when the topology changes."""
@@ -19,7 +19,7 @@ CONTAINER_TYPE = "docker:index/container:Container"
 def read_outputs(path: Path) -> dict[str, dict[str, Any]]:
     """The stacks in a file of saved outputs, by name: exported on their own, or each as one output."""
     try:
-        data = json.loads(read_user_text(path))
+        data = read_user_json(path)
     except (OSError, ValueError) as error:
         raise InvalidInput(f"--outputs {path} cannot be read: {error}; write it with `{SAVE}`") from None
     values = [data, *data.values()] if isinstance(data, dict) else []

@@ -7,10 +7,10 @@ from pathlib import Path
 from typing import Any, TypeGuard, get_args
 
 from topologies.spec.fields.stack import Spec, TopologyName
-from topologies.spec.load import parse_spec, read_text
+from topologies.spec.load import check_document
 from topologies.spec.problems import SpecFindings
+from topologies.spec.spec_files import read_spec
 from topologies.spec.spellings import standard_spelling
-from topologies.spec.yaml_reader import read_yaml
 from topologies.throwaway.isolation import LEFT_OUT, THIS_MACHINE
 from topologies.util.byte_sizes import MIB
 
@@ -89,11 +89,11 @@ def _made_small(file: Path) -> dict[str, Any]:
 
 def _read(file: Path) -> dict[str, Any]:
     """Read and check a spec file. Problems in LEFT_OUT are ignored, because they do not concern an application's tests."""
-    text = read_text(file)
-    findings = parse_spec(text, source=str(file)).findings
+    document = read_spec(file)
+    findings = check_document(document).findings
     problems = tuple(found for found in findings.problems if found.path.partition(".")[0] not in LEFT_OUT)
     SpecFindings(problems).raise_if_invalid(str(file))
-    return dict(standard_spelling(read_yaml(text, str(file)).data))
+    return dict(document.data)
 
 
 def _without(data: Mapping[str, Any], *names: str) -> dict[str, Any]:

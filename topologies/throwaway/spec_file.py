@@ -11,13 +11,14 @@ from topologies.spec.checks.backup import known_time_zones
 from topologies.spec.field_paths import all_fields, takes
 from topologies.spec.fields.backup import PEM_BEGIN
 from topologies.spec.fields.stack import MemorySpec, Spec
-from topologies.spec.load import parse_spec, read_text
-from topologies.spec.overrides import apply_overrides
+from topologies.spec.load import check_document
+from topologies.spec.overrides import overridden
 from topologies.spec.problems import SpecFinding, SpecFindings
-from topologies.spec.spellings import standard_spelling
-from topologies.spec.yaml_reader import YamlDocument, read_yaml
+from topologies.spec.spec_files import read_spec
+from topologies.spec.yaml_reader import YamlDocument
 from topologies.throwaway.isolation import isolated
 from topologies.util.byte_sizes import write_bytes
+from topologies.util.user_files import read_pem
 
 MAXMEMORY = "memory.maxmemory"
 BACKLOG = "replication.backlog"
@@ -39,17 +40,17 @@ def read_spec_file(file: Path, overrides: Mapping[str, str], base: Path) -> Spec
 
     An override that lowers maxmemory is for a small machine, so the file is judged with the maxmemory of production.
     """
-    text = read_text(file)
-    findings = _findings(text, overrides, file, base)
-    data = _data(text, overrides, file)
+    document = read_spec(file)
+    findings = _findings(document, overrides, base)
+    data = overridden(document, overrides).data
     others = {path: value for path, value in overrides.items() if path != MAXMEMORY}
     wanted = _maxmemory(data)
-    declared = _maxmemory(_data(text, others, file))
+    declared = _maxmemory(overridden(document, others).data)
     if wanted is None or declared is None or wanted >= declared:
         findings.raise_if_invalid(str(file))
         return SpecFile(data, findings.warnings)
 
-    findings = _findings(text, others, file, base)
+    findings = _findings(document, others, base)
     findings.raise_if_invalid(str(file))
     backlog = Spec.model_validate(isolated(data)).replication.backlog
     fitting = wanted // 4
@@ -60,16 +61,9 @@ def read_spec_file(file: Path, overrides: Mapping[str, str], base: Path) -> Spec
     return SpecFile(data, findings.warnings, (sentence,))
 
 
-def _data(text: str, overrides: Mapping[str, str], file: Path) -> dict[str, Any]:
-    """The fields that a spec and its overrides give, unchecked."""
-    document = YamlDocument(standard_spelling(read_yaml(text, str(file)).data))
-    apply_overrides(document, overrides)
-    return dict(document.data)
-
-
-def _findings(text: str, overrides: Mapping[str, str], file: Path, base: Path) -> SpecFindings:
+def _findings(document: YamlDocument, overrides: Mapping[str, str], base: Path) -> SpecFindings:
     """What `check` finds, except for the files and secrets that only production has."""
-    findings = parse_spec(text, overrides, source=str(file), base=base).findings
+    findings = check_document(document, overrides, base=base).findings
     excused = [problem for problem in findings.problems if _needs_production(problem)]
     others = tuple(problem for problem in findings.problems if problem not in excused)
     if others or not excused:
@@ -77,7 +71,7 @@ def _findings(text: str, overrides: Mapping[str, str], file: Path, base: Path) -
     # A field that cannot be read keeps checks from running, so they run again without its file or receiver.
     removed = {".".join(problem.path.split(".")[:2]): NEUTRAL_VALUES.get(problem.path, "null") for problem in excused}
     kept = {path: value for path, value in overrides.items() if path.rpartition(".")[0] not in removed}
-    return parse_spec(text, kept | removed, source=str(file), base=base).findings
+    return check_document(document, kept | removed, base=base).findings
 
 
 def _needs_production(problem: SpecFinding) -> bool:
@@ -92,7 +86,7 @@ def _needs_production(problem: SpecFinding) -> bool:
 
 def _is_readable(name: str) -> bool:
     try:
-        Path(name).expanduser().read_bytes()
+        read_pem(Path(name).expanduser())
     except (OSError, ValueError):
         return False
     return True

@@ -116,7 +116,7 @@ def test_a_wrong_stack_name_is_a_problem_of_the_spec(capfd: pytest.CaptureFixtur
 
 def test_standard_input_is_read(monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]) -> None:
     monkeypatch.setattr(
-        sys, "stdin", io.TextIOWrapper(io.BytesIO("topology: standalone # für".encode("utf-16")), encoding="ascii")
+        sys, "stdin", io.TextIOWrapper(io.BytesIO("topology: standalone # für".encode("utf-8-sig")), encoding="ascii")
     )
     assert ended("-", "--json") == ExitCode.OK
     assert json.loads(capfd.readouterr().out)["stack"] == "preview"

@@ -168,7 +168,7 @@ def test_modules_get_an_image_that_has_them_or_are_named():
 
 def test_a_conf_as_windows_saves_it_and_its_private_password(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
-    Path("redis.conf").write_bytes('RequirePass "a b\\x21"\r\nbind 0.0.0.0\r\n\tTIMEOUT 5 \r\nno-such 1\r\n'.encode("utf-16"))
+    Path("redis.conf").write_bytes('RequirePass "a b\\x21"\r\nbind 0.0.0.0\r\n\tTIMEOUT 5 \r\nno-such 1\r\n'.encode("utf-8-sig"))
     assert exit_code(init.main, ["shop", "--from", "redis.conf"]) == 0
     printed, spec = capsys.readouterr().out, Path("shop.yaml").read_text()
     assert (Path("shop.password").read_text(), Path("shop.password").stat().st_mode & 0o777) == ("a b!\n", 0o600)

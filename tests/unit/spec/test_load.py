@@ -258,11 +258,11 @@ def test_a_rule_says_nothing_about_a_field_whose_value_was_refused() -> None:
         ("a: 1\n---\nb: 1", "is not YAML in line 2, column 1: expected a single document"),
         ("topology: \x00", "is not YAML: unacceptable character"),
         ("a: &a [*a]", "refers to itself by an alias"),
-        ("[" * 2000, "is nested too deeply for a spec"),
+        ("[" * 2000, "is nested too deeply"),
         (
             "a: &a [1,1,1,1,1,1,1,1,1,1]\n"
             + "".join(f"{b}: &{b} [{','.join([f'*{a}'] * 10)}]\n" for a, b in zip("abcdefg", "bcdefgh", strict=True)),
-            "has more than 20000 values, so it is not a spec",
+            "has more than the limit of 20000 values",
         ),
     ],
 )
@@ -287,7 +287,7 @@ def test_a_file_that_is_no_text_or_endless_is_refused(tmp_path: Path) -> None:
     with pytest.raises(InvalidInput, match="is not UTF-8 text"):
         load_spec(target)
     target.write_bytes(b"#" * (1024 * 1024 + 1))
-    with pytest.raises(InvalidInput, match=r"so it is not a spec; is it the right file\?"):
+    with pytest.raises(InvalidInput, match=r"larger than the limit of 1\.0 MiB; is it the right file\?"):
         load_spec(target)
 
 
@@ -362,10 +362,9 @@ def test_what_looks_right_and_is_not_is_explained(text: str, sentence: str) -> N
 
 
 def test_files_of_windows_tools_are_read(tmp_path: Path) -> None:
-    for encoding in ("utf-16", "utf-8-sig"):
-        file = tmp_path / f"{encoding}.yaml"
-        file.write_text("topology: cluster\nshards: 5\n", encoding=encoding, newline="\r\n")
-        assert load_spec(file).shards == 5
+    file = tmp_path / "shop.yaml"
+    file.write_text("topology: cluster\nshards: 5\n", encoding="utf-8-sig", newline="\r\n")
+    assert load_spec(file).shards == 5
 
 
 def test_rules_of_users_are_text_whatever_yaml_thinks_of_them() -> None:

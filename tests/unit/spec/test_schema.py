@@ -9,14 +9,14 @@ import yaml
 
 from topologies.paths import PROJECT_FOLDER
 from topologies.spec.arguments_text import arguments_text
-from topologies.spec.schema import ARGUMENTS_FILE, SCHEMA_FILE, json_schema, schema_text
+from topologies.spec.schema import ARGUMENTS_FILE, SCHEMA_FILE, file_schema, json_schema, schema_text
 
 CONFIGS = PROJECT_FOLDER / "configs"
 SPECS = sorted(CONFIGS.glob("*.yaml"))
 
 
 def refused(data: Any) -> bool:
-    return not jsonschema.Draft202012Validator(json_schema()).is_valid(data)
+    return not jsonschema.Draft202012Validator(file_schema()).is_valid(data)
 
 
 def test_the_committed_schema_is_that_of_the_models() -> None:
@@ -28,7 +28,7 @@ def test_the_committed_arguments_of_components_are_the_fields_of_the_models() ->
 
 
 def test_the_schema_itself_is_valid() -> None:
-    jsonschema.Draft202012Validator.check_schema(json_schema())
+    jsonschema.Draft202012Validator.check_schema(file_schema())
 
 
 @pytest.mark.parametrize("path", SPECS, ids=lambda path: path.name)
@@ -45,7 +45,7 @@ def test_all_four_topologies_have_a_spec() -> None:
 @pytest.mark.parametrize(
     "data",
     [
-        {},
+        {"extends": ["base.yaml"]},
         {"topology": "clutser"},
         {"topology": "cluster", "shard": 3},
         {"topology": "cluster", "shards": "3"},
@@ -57,6 +57,19 @@ def test_all_four_topologies_have_a_spec() -> None:
 )
 def test_an_editor_marks_what_the_models_refuse(data: dict[str, Any]) -> None:
     assert refused(data)
+
+
+@pytest.mark.parametrize(
+    "data",
+    [
+        {"memory": {"maxmemory": "1gb"}},
+        {"extends": "base.yaml", "backup": None, "persistence": None, "memory": {"eviction": None}},
+        {"extends": "base.yaml", "hosts": {"a": {"zone": "north"}, "b": None}, "users": {"reports": None}},
+        {"extends": "base.yaml", "parameters": {"hz": None}, "monitoring": {"email": {"to": "ops@example.com"}}},
+    ],
+)
+def test_an_editor_takes_a_base_and_a_file_that_extends_one(data: dict[str, Any]) -> None:
+    assert not refused(data)
 
 
 @pytest.mark.parametrize("size", [268435456, "256mb", "1.5gb"])

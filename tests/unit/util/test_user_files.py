@@ -19,12 +19,12 @@ from topologies.security.ca_folder import read_ca_folder
 from topologies.spec.fields.backup import BackupSettings
 from topologies.spec.fields.standby import StandbyOf
 from topologies.stack.program_state import read_outputs
-from topologies.util.user_files import read_piped_text
+from topologies.util.user_files import read_pem, read_piped_text, read_user_text
 
 BUNDLE = f"# Főtanúsítvány\n{CERTIFICATE}"
 
 
-@pytest.fixture(params=[("utf-8", "\n"), ("utf-8-sig", "\r\n"), ("utf-16", "\r\n")], ids=["unix", "notepad", "powershell"])
+@pytest.fixture(params=[("utf-8", "\n"), ("utf-8-sig", "\r\n")], ids=["unix", "notepad"])
 def saved(request, tmp_path):
     encoding, newline = request.param
 
@@ -76,7 +76,7 @@ def test_a_piped_passphrase(saved, monkeypatch):
 
 def test_piped_bytes_that_are_no_text_are_refused(monkeypatch):
     pipe(monkeypatch, b"\xe9\n")
-    with pytest.raises(InvalidInput, match="standard input is not text"):
+    with pytest.raises(InvalidInput, match="standard input is not UTF-8 text"):
         read_piped_text()
 
 
@@ -95,5 +95,21 @@ def test_a_drill(saved):
 
 def test_a_drill_that_is_no_text_is_refused(tmp_path):
     (tmp_path / "mine.yaml").write_bytes(b"title: \xe9")
-    with pytest.raises(InvalidInput, match="cannot be read"):
+    with pytest.raises(InvalidInput, match="is not UTF-8 text"):
         read(tmp_path / "mine.yaml")
+
+
+@pytest.mark.parametrize("reader", [read_user_text, read_pem])
+@pytest.mark.parametrize("encoding", ["utf-16", "utf-16-le", "utf-32"])
+def test_another_encoding_is_named_and_never_misread(tmp_path, reader, encoding):
+    (file := tmp_path / "password").write_text("secret", encoding=encoding)
+    with pytest.raises(InvalidInput) as refusal:
+        reader(file)
+    assert str(refusal.value) == f"{file} is not UTF-8 text; save it as UTF-8"
+
+
+def test_a_file_may_reach_its_limit(tmp_path):
+    (file := tmp_path / "text").write_text("x" * 1024)
+    assert len(read_user_text(file, limit=1024)) == 1024
+    with pytest.raises(InvalidInput, match="larger than the limit of 1023 B"):
+        read_user_text(file, limit=1023)

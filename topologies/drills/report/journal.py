@@ -4,7 +4,6 @@
 failed.
 """
 
-import json
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Any
@@ -17,8 +16,11 @@ from topologies.drills.judge.verdict import Verdict, worst
 from topologies.drills.report.summary import Result, as_sentence, judged_objectives, summarise_result
 from topologies.drills.workloads.judgement import severity
 from topologies.errors import ExitCode, InvalidInput
+from topologies.util.byte_sizes import MIB
+from topologies.util.user_files import read_user_json
 
 SCHEMA_VERSION = 1
+LARGEST_JOURNAL = 64 * MIB
 EXIT_CODES: dict[Result, ExitCode] = {
     "met": ExitCode.OK,
     "missed": ExitCode.MISSED,
@@ -224,7 +226,7 @@ def load(directory: Path) -> Journal:
     """Read the journal of a drill; raises InvalidInput if there is none that this release understands."""
     path = directory / "journal.json"
     try:
-        data = json.loads(path.read_text(encoding="utf-8"))
+        data = read_user_json(path, LARGEST_JOURNAL)
     except (OSError, ValueError) as error:
         raise InvalidInput(f"{path} is not the journal of a drill: {error}") from None
     version = data.get("schema_version") if isinstance(data, dict) else None

@@ -41,8 +41,8 @@ def script_request(
     """Check the arguments of `under_load`, and fill in the defaults. Raises UsageError."""
     if not re.fullmatch(r"[\w-]+", name):
         raise UsageError(f"the drill's name is {name!r}; use letters, digits, hyphens and underscores")
-    if not 0 < rate < math.inf:
-        raise UsageError(f"rate is {rate!r}; use a number of writes per second above 0")
+    if not 1 <= rate < math.inf:
+        raise UsageError(f"rate is {rate!r}; use a number of writes per second, 1 or more")
     if not isinstance(clients, int) or not 1 <= clients <= MOST_CLIENTS:
         raise UsageError(f"clients is {clients!r}; use 1 to {MOST_CLIENTS}")
     folder = re.sub(r"[^\w.-]+", "-", f"{target}-{name}")

@@ -117,8 +117,6 @@ def _read(declared: StandbyOf, name: str, reader: Callable[[Path], str]) -> str:
         content = reader(file).strip()
     except OSError as error:
         raise InvalidInput(f"standby_of.{name} is {file}, which cannot be read: {error.strerror}") from None
-    except UnicodeDecodeError:
-        raise InvalidInput(f"standby_of.{name} is {file}, which is not text; save it as UTF-8") from None
     if not content:
         raise InvalidInput(f"standby_of.{name} is {file}, which is empty")
     return content

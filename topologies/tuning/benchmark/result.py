@@ -77,7 +77,7 @@ def read_result(text: str, source: str) -> Result:
         result = Result(load=LoadSettings(**data["load"]), rounds=rounds, **known)
         if not rounds or any(not isinstance(value, int | float) for name in FIGURES for value in result.values(name)):
             raise ValueError("it has no rounds")
-    except (ValueError, KeyError, TypeError, AttributeError) as error:
+    except (ValueError, KeyError, TypeError, AttributeError, RecursionError) as error:
         raise InvalidInput(
             f"{source} is not the result of a benchmark ({type(error).__name__}: {error}); `benchmark --json` prints one"
         ) from None
