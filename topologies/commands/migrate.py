@@ -55,6 +55,7 @@ from topologies.provision.lifecycle.confirmation import confirm_replacing
 from topologies.remedies import Remedy, guide
 from topologies.spec.engine_versions import release
 from topologies.spec.fields.stack import Spec, TopologyName
+from topologies.stack.inventory import Access
 from topologies.stack.spec_project import SpecStack
 from topologies.stack.stack import Stack
 from topologies.util.byte_sizes import format_bytes
@@ -127,7 +128,7 @@ def plan(
             console.print("--keep-password changes no spec that exists", style="yellow")
         console.print(f"stack {stack} has a spec already, which was compared with the source:")
     else:
-        fitting = fitting_spec(facts, topology)
+        fitting = fitting_spec(facts, topology, source_stack(context, source).inventory.declared if found.stack else None)
         if keep_password:
             fitting = with_source_password(fitting, found.login, password_file)
         spec, notes = Spec.model_validate(fitting.data), (*fitting.notes, *password_notes(fitting.data, found.login))
@@ -333,8 +334,7 @@ def not_compared(keys: int, fields: int) -> str:
 def find(context: typer.Context, url: str, files: LoginFiles) -> Source:
     """Connect to the source, and prompt for a password if one is needed and missing. A `stack:` source needs none."""
     if url.startswith(STACK):
-        name = url.removeprefix(STACK)  # not `stack_of`: the command stays on the Docker engine of the target
-        return stack_as_source(project_of(context, name).stack(name).access())
+        return stack_as_source(source_stack(context, url))
     if url.startswith(COMPOSE):
         project = read_project()
         address, known_password = service_address(project, choose_service(project, url.removeprefix(COMPOSE)))
@@ -356,6 +356,11 @@ def find(context: typer.Context, url: str, files: LoginFiles) -> Source:
         raise type(error)(error, hint) from None
     password = getpass.getpass(f"password for {address.host}:{address.port}: ")
     return find_source(address, replace(login, password=password), sentinel_password, sentinel_user)
+
+
+def source_stack(context: typer.Context, url: str) -> Access:
+    name = url.removeprefix(STACK)  # not `stack_of`: the command stays on the Docker engine of the target
+    return project_of(context, name).stack(name).access()
 
 
 def _may_be_a_container(address: SourceAddress) -> bool:

@@ -6,6 +6,7 @@ from typing import Any
 
 import yaml
 
+from topologies.migration.carried_spec import with_fields_of
 from topologies.migration.module_obstacles import module_entries
 from topologies.migration.served import allowed_by, changed_parameters, needed_app_commands
 from topologies.migration.source import no_return_to
@@ -32,15 +33,6 @@ SMALLEST_BYTES = 256 * MIB
 ROOM = 2
 """A source without a limit gets a target with room for so many times its data."""
 FEWEST_SHARDS = 3
-SEVERAL_KEYS = frozenset(
-    {
-        "mget", "mset", "msetnx", "rename", "renamenx", "copy", "sinter", "sinterstore", "sintercard", "sunion", "sunionstore",
-        "sdiff", "sdiffstore", "smove", "zinter", "zinterstore", "zunion", "zunionstore", "zdiff", "zdiffstore", "zrangestore",
-        "lmove", "blmove", "rpoplpush", "brpoplpush", "lmpop", "blmpop", "zmpop", "bzmpop", "blpop", "brpop", "bzpopmin",
-        "bzpopmax", "bitop", "pfcount", "pfmerge", "exec", "eval", "evalsha", "fcall",
-    }
-)  # fmt: skip
-"""Commands that a cluster refuses unless all their keys are in one slot."""
 
 
 @dataclass(frozen=True)
@@ -55,8 +47,11 @@ class FittingSpec:
         return yaml.safe_dump(dict(self.data), sort_keys=False, width=200)
 
 
-def fitting_spec(facts: SourceFacts, topology: str | None = None) -> FittingSpec:
-    """A spec that has room for the source and behaves like it; by default with the same topology."""
+def fitting_spec(facts: SourceFacts, topology: str | None = None, old: Spec | None = None) -> FittingSpec:
+    """A spec that has room for the source and behaves like it; by default with the same topology.
+
+    `old` is the spec of a source that is one of our stacks.
+    """
     topology = topology or facts.topology
     shards = max(FEWEST_SHARDS, facts.shards) if topology == "cluster" else 1
     data: dict[str, Any] = {"topology": topology, **({"shards": shards} if topology == "cluster" else {})}
@@ -85,6 +80,9 @@ def fitting_spec(facts: SourceFacts, topology: str | None = None) -> FittingSpec
             else:
                 accepted[name] = value
         data |= {section: accepted} if accepted else {}
+    if old:
+        data, left_out = with_fields_of(old, data)
+        notes += left_out
     notes += version_notes(facts.engine, data["engine"]["version"]) if "version" in data["engine"] else ()
     return FittingSpec(data, (*notes, *unfit(facts, Spec.model_validate(data))))
 
@@ -104,14 +102,8 @@ def unfit(facts: SourceFacts, spec: Spec) -> Iterator[str]:
         )
     for name in sorted(facts.module_versions.keys() - BUNDLED):
         yield f"the source has the module {name}: if applications use it, name an image with it; see engine.modules"
-    used = {name: count for name, count in facts.calls.items() if name in SEVERAL_KEYS}
-    if spec.topology == "cluster" and facts.topology != "cluster" and used:
-        listed = ", ".join(f"{name.upper()} ({count:,})" for name, count in sorted(used.items(), key=lambda one: -one[1])[:8])
-        yield (
-            f"applications use commands that can have several keys: {listed}. A cluster refuses them unless all keys are in one "
-            "slot; give keys that belong together the same {tag}"
-        )
     if spec.topology == "cluster" and facts.topology != "cluster":
+        yield from _several_keys_note(facts)
         yield "applications need a cluster client, for example redis.cluster.RedisCluster"
     if problem := no_return_to(facts.engine, facts.version):
         yield f"after the cut-over {problem}"
@@ -122,6 +114,16 @@ def unfit(facts: SourceFacts, spec: Spec) -> Iterator[str]:
         yield f"the {facts.scripts:,} cached Lua scripts do not move: applications must load them again when they get NOSCRIPT"
     for what in facts.hidden:
         yield f"this login may not read {what}; compare them yourself"
+
+
+def _several_keys_note(facts: SourceFacts) -> Iterator[str]:
+    rule = "A cluster refuses them unless all keys are in one slot; give keys that belong together the same {tag}"
+    if facts.several_keys is None:
+        yield f"the source does not answer COMMAND INFO, so look yourself for commands with several keys. {rule}"
+    elif facts.several_keys:
+        names = sorted(facts.several_keys, key=lambda name: (-facts.calls[name], name))
+        listed = ", ".join(f"{name.upper()} ({facts.calls[name]:,})" for name in names)
+        yield f"applications use commands that can have several keys: {listed}. {rule}"
 
 
 def _memory_note(facts: SourceFacts, each: int, shards: int) -> Iterator[str]:

@@ -18,6 +18,8 @@ EXPIRING_FIELDS = ("subexpiry", "keys_with_volatile_items")
 HIDDEN_INDEXES = "its Search indexes"
 HIDDEN_CALLS = "its command statistics"
 HIDDEN_PARAMETERS = "its parameters"
+TRANSACTION = "exec"
+"""It has no keys in the table of commands, but those of its transaction."""
 OFTEN_DISABLED = (
     "bgrewriteaof", "bgsave", "client", "config", "debug", "del", "eval", "evalsha", "flushall", "flushdb", "keys", "migrate",
     "module", "monitor", "pexpire", "rename", "replicaof", "restore", "save", "script", "shutdown", "slaveof", "sort", "spop",
@@ -56,6 +58,8 @@ class SourceFacts:
     indexes: tuple[str, ...] = ()
     has_calls_of_modules: bool = False
     """Whether the CONFIG GET in `calls` may come from the source's own modules."""
+    several_keys: frozenset[str] | None = frozenset()
+    """Those of `calls` that can have several keys. None if the source does not say."""
 
     @property
     def major_minor(self) -> str:
@@ -72,6 +76,7 @@ def read_facts(source: Source) -> SourceFacts:
     config: dict[str, str] = {}
     users: dict[str, str] = {}
     disabled: tuple[str, ...] = ()
+    several_keys: frozenset[str] | None = None
     for server in source.primaries:
         with SourceConnection(server, source.login) as connection:
             settings = probe_settings(connection)
@@ -105,6 +110,7 @@ def read_facts(source: Source) -> SourceFacts:
             if not users and int(source.version.split(".")[0]) >= 6:
                 hidden.append("its users")
             disabled = _disabled_commands(connection)
+            several_keys = _with_several_keys(connection, [*calls])
             if modules and (listed := settings.modules) is not None:
                 arguments = {name: [*map(text, items(one["args"]))] for name, one in listed.items() if "args" in one}
     if not calls:  # at least our own INFO would be there
@@ -113,7 +119,7 @@ def read_facts(source: Source) -> SourceFacts:
     return SourceFacts(
         source.topology, source.engine, source.version, shards, (len(source.servers) - shards) // shards, keys, size, config,
         modules, users, calls, tuple(dict.fromkeys(hidden)), expiring_fields, scripts, disabled, arguments,
-        tuple(sorted(indexes)), has_calls_of_modules,
+        tuple(sorted(indexes)), has_calls_of_modules, several_keys,
     )  # fmt: skip
 
 
@@ -124,6 +130,23 @@ def _disabled_commands(connection: SourceConnection) -> tuple[str, ...]:
     except Refused as error:
         return ("command",) if "unknown command" in str(error) else ()
     return tuple(name for name, found in zip(OFTEN_DISABLED, described, strict=False) if not found)
+
+
+def _with_several_keys(connection: SourceConnection, names: Sequence[str]) -> frozenset[str] | None:
+    """Those commands that can have several keys by the server's own table, which also has the commands of its modules."""
+    if not names:
+        return frozenset()
+    try:
+        described = items(connection.ask("COMMAND", "INFO", *names))
+    except Refused:
+        return None
+    found = {TRANSACTION} & set(names)
+    for name, entry in zip(names, described, strict=True):
+        if entry:
+            _, _, flags, first_key, last_key, *_ = items(entry)
+            if first_key != last_key or "movablekeys" in map(text, items(flags)):
+                found.add(name)
+    return frozenset(found)
 
 
 def count_in_keyspace(fields: Mapping[str, str], name: str) -> int:

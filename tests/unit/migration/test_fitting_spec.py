@@ -71,7 +71,7 @@ def test_users_come_along_unless_the_toolkit_has_them() -> None:
         ({"module_versions": {"ReJSON": 20803}}, {"topology": "standalone"}, "modules ReJSON"),
         ({"version": "8.8.0"}, {"topology": "standalone", "engine": {"version": "8.0"}}, 'set engine.version to "8.8"'),
         ({"scripts": 2}, {"topology": "standalone"}, "2 cached Lua scripts do not move"),
-        ({"calls": {"sunionstore": 12, "get": 5}}, {"topology": "cluster"}, "SUNIONSTORE (12)"),
+        ({"calls": {"sunionstore": 12, "get": 5}, "several_keys": {"sunionstore"}}, {"topology": "cluster"}, "SUNIONSTORE (12)"),
         ({"hidden": ("its users",)}, {"topology": "standalone"}, "may not read its users"),
     ],
 )
