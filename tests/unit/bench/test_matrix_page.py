@@ -2,8 +2,8 @@
 
 import pytest
 
+from bench.matrix_page import WHY_NOT_BROKEN, WIDTH, Result, Results, page, worst
 from topologies.drills.judge.verdict import Verdict
-from topologies.drills.workloads.comparison import WHY_NOT_BROKEN, WIDTH, Result, Results, page, worst
 
 
 def result(drill: str = "crash-primary", workload: str = "lock", verdict: str = "true", **more: object) -> Result:

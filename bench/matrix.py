@@ -18,13 +18,13 @@ import typer
 import yaml
 from pydantic import ValidationError
 
+from bench.matrix_page import POLICIES, Policy, Result, Results, page
 from topologies.commands._command import JsonOption, make_console, print_json
 from topologies.commands.drill import new_seed
 from topologies.drills.definition import find
 from topologies.drills.report.journal import worst_workload_results
 from topologies.drills.run_drills import run_unlocked
 from topologies.drills.runner import DrillRequest
-from topologies.drills.workloads.comparison import POLICIES, Policy, Result, Results, page
 from topologies.drills.workloads.registry import NAIVE, RECIPES
 from topologies.errors import ExitCode, InvalidInput, ToolkitError, Undetermined
 from topologies.paths import PROJECT_FOLDER

@@ -3,7 +3,7 @@
 from contextlib import nullcontext
 from types import SimpleNamespace
 
-from topologies.commands import matrix
+from bench import matrix
 from topologies.commands._command import exit_code
 from topologies.errors import CheckFailed, ExitCode
 
