@@ -19,6 +19,7 @@ from topologies.docker.engine.docker_client import docker_client
 from topologies.docker.images.image_recipes import FORWARDER_IMAGE
 from topologies.errors import CheckFailed
 from topologies.spec.host_names import LOCAL_HOST
+from topologies.util.drafts import write_whole
 from topologies.util.interruption import uninterrupted
 from topologies.util.progress import Report
 from topologies.util.tcp_sockets import parse_sockets
@@ -98,9 +99,7 @@ class Clients:
                     stopping[name] = sorted({*earlier.get(name, ()), *(found["Id"] for found in running.get(name, ()))})
             if not stopping:
                 return
-            draft = self._journal.with_suffix(".new")
-            draft.write_text(json.dumps(stopping), encoding="utf-8")
-            draft.replace(self._journal)
+            write_whole(self._journal, json.dumps(stopping))
             self._say(f"stopping {', '.join(stopping)}")
             run_compose(self._project, None, "stop", *stopping)
             self._warn_of_kills(client, running.keys() & stopping.keys(), running)

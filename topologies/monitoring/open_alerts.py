@@ -13,6 +13,7 @@ from typing import Any
 
 from topologies.monitoring.deliveries import TEST_LABEL
 from topologies.monitoring.programs import Stacks
+from topologies.util.drafts import write_whole
 
 RAISE_AGAIN_SECONDS = 120
 """For Prometheus to start, scrape a few times and evaluate, on top of the time for which a rule's condition must hold."""
@@ -54,9 +55,7 @@ class OpenAlerts:
         # Those that fire come first: Alertmanager would declare a whole group resolved whose first alert has ended.
         alerts = firing + [alert for alert in ended if now - datetime.fromisoformat(alert["endsAt"]) < ENDED_KEPT]
         if alerts != self._saved:
-            draft = self._file.with_suffix(".new")
-            draft.write_text(json.dumps(alerts))
-            draft.replace(self._file)
+            write_whole(self._file, json.dumps(alerts))
             self._saved = alerts
 
 

@@ -27,7 +27,7 @@ from topologies.stack.recorded_owner import owner_in_state, owner_of
 from topologies.stack.stack import Changes, Project, Stack
 from topologies.stack.stack_config import GENERATED, OWNER_KEY, PROJECT, SPEC_KEY, SPECS, StackConfig, configured_stacks
 from topologies.stack.state_resources import own_resources
-from topologies.util.drafts import draft_of
+from topologies.util.drafts import write_whole
 
 FOLDER_VARIABLE = "REDIS_TOPOLOGIES_PROJECT"
 PREVIEW_VARIABLE = "REDIS_TOPOLOGIES_PREVIEW_CONFIG"
@@ -259,9 +259,7 @@ def _overrides(settings: Mapping[str, str]) -> dict[str, str]:
 def _write_generated(file: Path, text: str) -> None:
     """Create a file, or replace that of another release. A running Pulumi never sees half of it."""
     if not file.exists() or file.read_text() != text:
-        draft = draft_of(file)
-        draft.write_text(text)
-        draft.replace(file)
+        write_whole(file, text)
 
 
 def _private_folder(name: str = "") -> Path:

@@ -16,7 +16,7 @@ import yaml
 from topologies.errors import InvalidInput
 from topologies.remedies import Remedy, advised
 from topologies.spec.stack_name import STACK_NAME
-from topologies.util.drafts import draft_of
+from topologies.util.drafts import write_whole
 
 PROJECT = "redis-topologies"
 TEMPLATES = Path("configs/stacks")
@@ -58,9 +58,9 @@ class StackConfig:
             return False
         self.file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         if spec:
-            self._write(yaml.safe_dump({"config": {f"{PROJECT}:{SPEC_KEY}": str(spec)}}))
+            write_whole(self.file, yaml.safe_dump({"config": {f"{PROJECT}:{SPEC_KEY}": str(spec)}}))
         else:
-            self._write(self.template.read_text(encoding="utf-8") if self.template.exists() else EMPTY)
+            write_whole(self.file, self.template.read_text(encoding="utf-8") if self.template.exists() else EMPTY)
         return True
 
     def settings(self) -> dict[str, str]:
@@ -83,7 +83,7 @@ class StackConfig:
         kept = [line for line in lines if not line.startswith(ENCRYPTION_LINES)]
         if kept == lines or any(line.strip().startswith(("secure:", "- secure:")) for line in lines):
             return False
-        self._write("".join(f"{line}\n" for line in kept) or EMPTY)
+        write_whole(self.file, "".join(f"{line}\n" for line in kept) or EMPTY)
         return True
 
     def file_id(self) -> str:
@@ -106,21 +106,16 @@ class StackConfig:
         if lines and self.noted_base() != values:
             rest = "\n".join(line for line in lines if not line.startswith(BASE_NOTE)).lstrip("\n")
             # Without the empty line, the comment would belong to the first key, and go with it.
-            self._write(f"{BASE_NOTE}{json.dumps(dict(values), sort_keys=True)}\n\n{rest}\n")
+            write_whole(self.file, f"{BASE_NOTE}{json.dumps(dict(values), sort_keys=True)}\n\n{rest}\n")
 
     def keep_key_service(self, exported: Mapping[str, Any]) -> None:
         """Give a new configuration the key service of the state, or Pulumi would encrypt that with this machine's passphrase."""
         provider = secrets_provider_settings(exported)
         if "secretsprovider" in provider and not self.file_id():
-            self._write("\n".join((*self._lines(), yaml.safe_dump(provider))))
+            write_whole(self.file, "\n".join((*self._lines(), yaml.safe_dump(provider))))
 
     def _lines(self) -> list[str]:
         return self.file.read_text(encoding="utf-8", errors="replace").splitlines() if self.file.exists() else []
-
-    def _write(self, text: str) -> None:
-        draft = draft_of(self.file)
-        draft.write_text(text, encoding="utf-8")
-        draft.replace(self.file)
 
 
 def secrets_provider_settings(exported: Mapping[str, Any]) -> dict[str, str]:

@@ -29,7 +29,7 @@ from topologies.errors import Unreachable
 from topologies.paths import state_folder
 from topologies.stack.stack import Stack
 from topologies.stack.stack_config import PROJECT
-from topologies.util.drafts import draft_of
+from topologies.util.drafts import write_whole
 
 ANSWER_SECONDS = 15
 
@@ -112,9 +112,7 @@ def record_engine(stack: str, owner: str) -> None:
     file = _file(stack, owner)
     state_folder().mkdir(mode=0o700, parents=True, exist_ok=True)
     file.parent.mkdir(exist_ok=True)
-    draft = draft_of(file)
-    draft.write_text(json.dumps(asdict(chosen_endpoint())))
-    draft.replace(file)
+    write_whole(file, json.dumps(asdict(chosen_endpoint())))
 
 
 def forget_engine(stack: str, owner: str) -> None:

@@ -2,12 +2,12 @@
 
 import os
 import re
-import tempfile
 from pathlib import Path
 from typing import Any
 
 from docker.errors import DockerException
 
+from topologies.util.drafts import replacing
 from topologies.util.progress import Report
 
 VARIABLE = "REDIS_TOPOLOGIES_IMAGE_CACHE"
@@ -35,11 +35,8 @@ def store(client: Any, image: str, report: Report) -> None:
         return
     try:
         file.parent.mkdir(parents=True, exist_ok=True)
-        with tempfile.TemporaryDirectory(dir=file.parent) as folder:  # another job must never read half a file
-            draft = Path(folder, file.name)
-            with draft.open("wb") as archive:
-                archive.writelines(client.api.get_image(image))
-            draft.replace(file)
+        with replacing(file) as archive:  # another job must never read half a file
+            archive.writelines(client.api.get_image(image))
     except (DockerException, OSError) as error:
         report(f"note: the image {image} is not kept in {file.parent}: {error}")
 

@@ -17,6 +17,7 @@ from topologies.drills.report.summary import Result, as_sentence, judged_objecti
 from topologies.drills.workloads.judgement import severity
 from topologies.errors import ExitCode, InvalidInput
 from topologies.util.byte_sizes import MIB
+from topologies.util.drafts import write_whole
 from topologies.util.user_files import read_user_json
 
 SCHEMA_VERSION = 1
@@ -216,9 +217,7 @@ def worst_workload_results(repetitions: Iterable[Repetition]) -> list[tuple[Work
 def save(journal: Journal, directory: Path) -> Path:
     """Write `journal.json`, whole or not at all; raises OSError."""
     path = directory / "journal.json"
-    partial = path.with_suffix(".partial")
-    partial.write_text(journal.model_dump_json(indent=1) + "\n", encoding="utf-8")
-    partial.replace(path)
+    write_whole(path, journal.model_dump_json(indent=1) + "\n")
     return path
 
 
