@@ -22,7 +22,7 @@ with sandbox(topology="cluster", engine="redis-8.0") as stack:
     stack.reset()
     stack.client().mset_nonatomic({f"key:{number}": number for number in range(1000)})
     timed_reset()
-    stack.crash_primary()
+    stack.crash()
     stack.wait_for_failover()
     timed_reset()
 """

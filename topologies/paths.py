@@ -15,8 +15,6 @@ COMMAND_LISTS = PACKAGE / "node" / "commands"
 """For each engine version, the commands that its server knows."""
 MANUAL = PACKAGE / "manual" if (PACKAGE / "manual").is_dir() else PROJECT_FOLDER
 """The folder with docs/, SECURITY.md and CHANGELOG.md, of which a wheel has a copy."""
-CLIENT_DOCKERFILE = PACKAGE / "docker" / "images" / "client.Dockerfile"
-"""Builds the image for clients and agents where this package is installed without its repository."""
 
 
 def state_folder() -> Path:

@@ -13,7 +13,6 @@ import topologies
 from topologies import testing
 from topologies.drills.script.fault_methods import FaultMethods
 from topologies.paths import PROJECT_FOLDER
-from topologies.spec.field_paths import listed
 
 PAGE = PROJECT_FOLDER / "docs" / "python.md"
 TEMPLATE = Path(__file__).with_name("python.md.in")
@@ -82,12 +81,9 @@ def page() -> str:
     errors.sort(key=lambda error: len(error.__mro__))
     with_outputs = next(base for base in topologies.Cluster.__mro__ if "connection" in inspect.get_annotations(base))
     shared_methods = [member for member in definition(FaultMethods).body if isinstance(member, ast.FunctionDef)]
-    former_names = [method for method in shared_methods if str(ast.get_docstring(method)).startswith("The same as")]
-    current_names = [method for method in shared_methods if method not in former_names]
     return Template(TEMPLATE.read_text()).substitute(
         stacks="\n\n".join(map(section, ("open_stack", "DeployedStack", "MappedCluster"))),
-        faults=f"{inspect.getdoc(FaultMethods)}\n\n" + "\n".join(members(current_names)),
-        former_names=listed(f"`{method.name}`" for method in former_names),
+        faults=f"{inspect.getdoc(FaultMethods)}\n\n" + "\n".join(members(shared_methods)),
         external="\n\n".join(map(section, ("open_redis", "ExternalRedis"))),
         results="\n\n".join(map(section, ("ScriptedDrill", "DrillReport"))),
         components="\n".join(item(name, PUBLIC[name].__doc__) for name in COMPONENTS),

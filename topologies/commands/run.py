@@ -29,7 +29,6 @@ from topologies.throwaway.isolation import without_connection
 if TYPE_CHECKING:
     from topologies.testing.running import Sandbox
 
-FORMER_FAULTS = {"restart-primary": "rolling-restart-primary"}
 WITHOUT_TARGET = ("switchover", "reshard")
 NETWORK_FAULTS = ("isolate", "slow-link")
 """Faults that take effect only once a helper container has started."""
@@ -142,7 +141,7 @@ def _fields(settings: list[str]) -> dict[str, Any]:
 def _read_fault(word: str) -> _Fault:
     if word in FAULT_NAMES:
         return _Fault(word, word, None)
-    name, _, target = FORMER_FAULTS.get(word, word).rpartition("-")
+    name, _, target = word.rpartition("-")
     if name in FAULT_NAMES and name not in WITHOUT_TARGET and target in ("primary", "replica"):
         return _Fault(word, name, target)
     raise UsageError(f"there is no fault {word!r}; use {FAULT_WORDS}")

@@ -14,7 +14,7 @@ from topologies.migration.source import Source
 from topologies.migration.source_server import Login
 from topologies.migration.target import stack_login
 from topologies.remedies import Remedy
-from topologies.stack.pulumi import load_access
+from topologies.stack.find_project import load_access
 
 FILE = "record.json"
 

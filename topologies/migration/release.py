@@ -19,7 +19,7 @@ from topologies.migration.target import Target, source_as_target, stack_as_sourc
 from topologies.plan.nodes import FORWARDER_LABEL
 from topologies.remedies import Blank, Remedy
 from topologies.spec.host_names import LOCAL_HOST
-from topologies.stack.pulumi import load_access
+from topologies.stack.find_project import load_access
 
 
 @contextmanager

@@ -6,6 +6,7 @@ from pathlib import Path
 
 from topologies.errors import UsageError
 from topologies.paths import PROJECT_FOLDER
+from topologies.stack.inventory import Access
 from topologies.stack.program_project import OUTPUTS_VARIABLE, PULUMI_STACK_VARIABLE, ProgramProject, SavedOutputs, noted_programs
 from topologies.stack.pulumi_cli.backend import PROJECT_FILES
 from topologies.stack.spec_project import FOLDER_VARIABLE, SpecProject, built_in_folder, runs_spec_files
@@ -54,6 +55,11 @@ def project_for_files(options: ProjectOptions | None = None) -> SpecProject:
 def _named_folder(options: ProjectOptions) -> Path | None:
     named = options.project or os.environ.get(FOLDER_VARIABLE)
     return Path(named).expanduser().resolve() if named else None
+
+
+def load_access(stack: str) -> Access:
+    """The inventory and the credentials of a stack, found as `--stack` finds it. Raises Unreachable when it is not up."""
+    return find_project(stack).stack(stack).access()
 
 
 def _nearest_project() -> Path | None:

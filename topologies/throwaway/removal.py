@@ -12,7 +12,6 @@ from topologies.docker.containers import owned_objects
 from topologies.docker.engine.engine_state import stack_of
 from topologies.stack.runs import is_alive, is_dead
 from topologies.throwaway.lease import is_carrier
-from topologies.throwaway.older_releases import remove_pulumi_leftovers
 
 SANDBOX = "sandbox"
 """The purpose of a throwaway stack that belongs to no other stack. It counts as made for itself."""
@@ -31,7 +30,6 @@ def remove_stack(client: Any, name: str, purpose: str, for_stack: str) -> None:
 
 def remove_abandoned(client: Any, purpose: str, for_stack: str) -> list[str]:
     """Remove what killed processes left of their stacks for a purpose; returns the names. Raises CheckFailed."""
-    removed = remove_pulumi_leftovers(purpose, for_stack)
     ended = _runs_with_ended_lease(client, purpose, for_stack)
 
     def is_gone(run: str) -> bool:
@@ -41,7 +39,7 @@ def remove_abandoned(client: Any, purpose: str, for_stack: str) -> list[str]:
     for name in {stack_of(found.labels) for found in dead}:
         if name:
             _remove_helpers(client, name, purpose)
-    return removed + [found.name for found in owned_objects.remove_abandoned(client, purpose, for_stack, is_gone)]
+    return [found.name for found in owned_objects.remove_abandoned(client, purpose, for_stack, is_gone)]
 
 
 def _runs_with_ended_lease(client: Any, purpose: str, for_stack: str) -> set[str]:

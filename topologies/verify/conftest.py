@@ -18,8 +18,8 @@ from topologies.errors import ToolkitError, Unreachable
 from topologies.health.observing.observation import observe_stack
 from topologies.servers.application_client import TopologyClient, application_client
 from topologies.spec.checks.standby import can_be_site
+from topologies.stack.find_project import load_access
 from topologies.stack.inventory import Access, Inventory
-from topologies.stack.pulumi import load_access
 from topologies.stack.stack import origin_of
 from topologies.verify.listening_ports import reads_this_machine
 from topologies.verify.subject import Subject

@@ -21,7 +21,7 @@ def test_a_stock_client_works_through_a_failover(redis_sandbox):
         kind.from_url(redis_sandbox.url).set(key, value)
     if redis_sandbox.topology in ("sentinel", "cluster"):
         redis_sandbox.wait_until_healthy()
-        redis_sandbox.crash_primary()
+        redis_sandbox.crash()
         redis_sandbox.wait_until_healthy()
     client = kind.from_url(redis_sandbox.url)
     assert {key: client.get(key) for key in values} == values

@@ -38,7 +38,7 @@ def current_writer(endpoint):
 def test_only_requests_whose_client_still_waits_are_run():
     with sandbox("replication", replicas=1, endpoint={"wait_seconds": SECONDS}) as stack, ExitStack() as held:
         endpoint = engine().containers.get(stack.access.inventory.endpoints[0].container)
-        stack.crash_primary()
+        stack.crash()
         wait_until("the endpoint", lambda: current_writer(endpoint), SECONDS)
         patient = held.enter_context(send(stack, "patient", 8_000))
         # A half-close looks like a close to the endpoint, and lets this test see when the endpoint is done.

@@ -33,10 +33,10 @@ def read_patiently(client):
 
 @pytest.mark.redis_sandbox(topology=["cluster", "sentinel"])
 class TestAutomaticFailover:
-    @pytest.mark.parametrize("fault", ["crash_primary", "hang_primary", "isolate_primary"])
+    @pytest.mark.parametrize("fault", ["crash", "hang", "isolate"])
     def test_a_replica_takes_over_and_the_fault_stays_until_it_is_healed(self, redis_sandbox, fault):
         client, old = replicated_write(redis_sandbox, fault), redis_sandbox.primary(KEY)
-        assert old in getattr(redis_sandbox, fault)(KEY)
+        assert old in getattr(redis_sandbox, fault)(key=KEY)
         with pytest.raises(ERRORS):
             client.get(KEY)
         with pytest.raises(UsageError, match="has a fault already"):
@@ -55,7 +55,7 @@ class TestAutomaticFailover:
 
     def test_waiting_until_healthy_lets_the_failover_happen(self, redis_sandbox):
         old = redis_sandbox.primary()
-        redis_sandbox.crash_primary()
+        redis_sandbox.crash()
         redis_sandbox.wait_until_healthy()
         assert redis_sandbox.primary() != old
         replicated_write(redis_sandbox, "after")
@@ -85,7 +85,7 @@ def test_slots_move_back_after_a_switchover_and_a_crash(redis_sandbox):
     client, old = replicated_write(redis_sandbox, "moves"), redis_sandbox.primary(KEY)
     redis_sandbox.reshard(key=KEY)
     redis_sandbox.switchover(key=KEY)
-    redis_sandbox.crash_primary(KEY)
+    redis_sandbox.crash(key=KEY)
     with pytest.raises(UsageError, match="needs 2 of 2 votes"):
         redis_sandbox.wait_for_failover()
     redis_sandbox.wait_until_healthy()
@@ -94,7 +94,7 @@ def test_slots_move_back_after_a_switchover_and_a_crash(redis_sandbox):
 
 
 @pytest.mark.redis_sandbox(topology="replication")
-@pytest.mark.parametrize("fault", ["crash_primary", "hang_primary"])
+@pytest.mark.parametrize("fault", ["crash", "hang"])
 def test_plain_replication_needs_a_takeover_and_the_old_primary_follows_afterwards(redis_sandbox, fault):
     client = replicated_write(redis_sandbox, fault)
     getattr(redis_sandbox, fault)()
@@ -109,7 +109,7 @@ def test_plain_replication_needs_a_takeover_and_the_old_primary_follows_afterwar
 @pytest.mark.redis_sandbox(topology="replication", persistence="none", replicas=1)
 def test_a_crashed_primary_without_persistence_does_not_empty_its_replica(redis_sandbox):
     client = replicated_write(redis_sandbox, "kept")
-    redis_sandbox.crash_primary()
+    redis_sandbox.crash()
     redis_sandbox.wait_until_healthy()
     assert read_patiently(client) == b"kept"
 

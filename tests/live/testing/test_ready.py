@@ -22,7 +22,7 @@ def test_a_new_sandbox_takes_writes_and_survives_an_immediate_crash(attempt):
                 assert len({client.get_node_from_key(key).name for key in KEYS}) == 3
         victim = KEYS[attempt % len(KEYS)]
         old = stack.primary(victim)
-        stack.crash_primary(victim)
+        stack.crash(key=victim)
         stack.wait_for_failover()
         assert stack.primary(victim) != old
         with stack.client() as client:

@@ -90,7 +90,7 @@ def test_it_survives_the_next_crash_at_once(redis_sandbox):
     for value in (b"first", b"second"):
         with redis_sandbox.client() as client:
             assert client.set("cart", value, nx=True)
-        redis_sandbox.crash_primary("cart")
+        redis_sandbox.crash(key="cart")
         redis_sandbox.wait_for_failover()
         with redis_sandbox.client() as client:
             assert client.get("cart") == value

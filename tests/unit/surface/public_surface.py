@@ -46,21 +46,8 @@ from topologies.stack.inventory import Inventory
 from topologies.util.byte_sizes import MIB
 
 TOPOLOGIES = ("standalone", "replication", "sentinel", "cluster")
-DOCUMENTED_NAMES = {
-    "topologies": topologies.__all__,
-    "topologies.commands._command": ("JsonOption", "StackOption", "make_console", "print_json", "run"),
-    "topologies.data.snapshot_digest": ("digest_snapshot",),
-    "topologies.drills.definition": ("find",),
-    "topologies.drills.events": ("Fault", "Phase", "Start"),
-    "topologies.drills.history": ("read_history",),
-    "topologies.errors": ("ExitCode", "InvalidInput", "Unreachable"),
-    "topologies.paths": ("CLIENT_DOCKERFILE",),
-    "topologies.servers.application_client": ("application_client",),
-    "topologies.servers.cluster_client": ("MappedCluster",),
-    "topologies.stack.pulumi": ("load_access",),
-    "topologies.testing": testing.__all__,
-}
-"""What the docs and examples of any release import, apart from the recipes."""
+DOCUMENTED_NAMES = {"topologies": topologies.__all__, "topologies.testing": testing.__all__}
+"""What the manual and the examples import, apart from the recipes."""
 NEEDS_OTHER_LIBRARY = {"limits_library"}
 PRINTED_CLASSES = {
     "drift .drift[]": Drift,

@@ -1,4 +1,4 @@
-"""What a release offered keeps working: additions pass, removals, renames and other shapes of values fail."""
+"""What the last release offered keeps working: additions pass, removals, renames and other shapes of values fail."""
 
 import pkgutil
 from pathlib import Path

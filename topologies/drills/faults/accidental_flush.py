@@ -19,7 +19,7 @@ ARCHIVE_SECONDS = 180.0
 
 
 class Flush(Fault):
-    """FLUSHALL on every primary by the administrator; healed by `redis-topologies archive restore --at` the second before it."""
+    """FLUSHALL on every primary by the administrator; healed by `redis-topologies restore --at` the second before it."""
 
     declaration = Declaration("flush", kind="data-loss")
     traits = Traits(needs_pulumi=True, moves_slots=True)
@@ -109,7 +109,7 @@ class Flush(Fault):
         began = time.monotonic()
         self._await_in_archive(self._second)
         archived = time.monotonic()
-        restored = run_script(origin_of(self.access), "archive", "restore", "--at", str(self._second), "--accept-loss")
+        restored = run_script(origin_of(self.access), "restore", "--at", str(self._second), "--accept-loss")
         self._is_flushed = False
         sources = ", ".join(f"shard {shard} from {node}" for shard, node in restored["sources"].items())
         return (

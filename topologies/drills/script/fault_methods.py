@@ -93,22 +93,6 @@ class FaultMethods(ABC):
         """Move all slots of one shard to the others. Healing moves them back."""
         return self._faults.reshard(self._faults.choose("primary", key))
 
-    def restart(self, target: str = "primary", *, key: str | bytes | None = None) -> str:
-        """The same as `rolling_restart(target, key=key)`."""
-        return self.rolling_restart(target, key=key)
-
-    def crash_primary(self, key: str | bytes | None = None) -> str:
-        """The same as `crash(key=key)`."""
-        return self.crash(key=key)
-
-    def hang_primary(self, key: str | bytes | None = None) -> str:
-        """The same as `hang(key=key)`."""
-        return self.hang(key=key)
-
-    def isolate_primary(self, key: str | bytes | None = None) -> str:
-        """The same as `isolate(key=key)`."""
-        return self.isolate(key=key)
-
     def wait_for_failover(self, seconds: float = WAIT_SECONDS) -> None:
         """Wait until replicas have replaced the primaries that faults took away. The faults stay."""
         self._faults.wait_for_failover(seconds)

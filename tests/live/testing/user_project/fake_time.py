@@ -12,7 +12,7 @@ import topologies.testing
 
 def test_frozen_in_the_past():
     with freeze_time("2012-01-14"), topologies.testing.sandbox("sentinel", replicas=1, tls="required") as stack:
-        stack.crash_primary()
+        stack.crash()
         with pytest.raises(topologies.ToolkitError, match="timed out"):
             stack.wait_for_failover(seconds=0.001)
         stack.wait_until_healthy()
@@ -27,7 +27,7 @@ def test_frozen_in_the_past():
 )
 def test_shifted_into_the_future(fake_clock):
     with fake_clock, topologies.testing.sandbox(tls="required") as stack:
-        stack.crash_primary()
+        stack.crash()
         stack.reset()
         assert redis.Redis.from_url(stack.url).set("cart", "book")
         assert datetime.now(UTC).year >= 2090

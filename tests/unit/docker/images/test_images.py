@@ -12,10 +12,9 @@ from topologies.docker.images import image_build
 from topologies.docker.images import provide as images
 from topologies.docker.images.debian_root import base_packages
 from topologies.docker.images.downloads import without_logins
-from topologies.docker.images.image_recipes import AGENT_LIBRARIES, HELPERS, recipe_of
+from topologies.docker.images.image_recipes import AGENT_LIBRARIES, recipe_of
 from topologies.docker.images.provide import provide_image
 from topologies.errors import Unreachable
-from topologies.paths import CLIENT_DOCKERFILE
 from topologies.plan.nodes import CLIENT_IMAGE
 
 INDEX = """\
@@ -56,10 +55,9 @@ def test_the_base_system_is_the_essential_packages_and_apt_with_their_dependenci
     assert [package["Package"] for package in base_packages(INDEX)] == ["apt", "mawk", "base-files", "libc", "gpgv", "keyring"]
 
 
-def test_every_library_is_pinned_with_hashes_and_the_dockerfile_has_the_same_packages():
+def test_every_library_is_pinned_with_hashes():
     locked = image_build.locked(image_build.REQUIREMENTS.read_text(), AGENT_LIBRARIES)
     assert sorted(re.findall(r"^([\w-]+)==\S+ \\\n +--hash", locked, re.MULTILINE)) == sorted(AGENT_LIBRARIES)
-    assert set(HELPERS[CLIENT_IMAGE].packages) - {"python3"} <= set(CLIENT_DOCKERFILE.read_text().split())
 
 
 def test_debian_comes_before_conda_forge_and_other_images_have_no_recipe():
