@@ -45,7 +45,7 @@ def test_a_change_goes_through_staging_to_production(installation):
 
         hidden = base.rename(base.with_suffix(".hidden"))
         user.run(PROGRAM, "backup", "create", "--stack", production)
-        user.run(PROGRAM, "rotate", "passwords", "--stack", production, "--user", "app")
+        user.run(PROGRAM, "rotate", "passwords", "--stack", production, "--grace", "0s")
         assert values() == ["yes", "no"]
         hidden.rename(base)
 

@@ -45,7 +45,7 @@ class TestAutomaticFailover:
         assert redis_sandbox.primary(KEY) != old
         assert read_patiently(client) == fault.encode()
 
-    @pytest.mark.parametrize("change", ["switchover", "restart"])
+    @pytest.mark.parametrize("change", ["switchover", "rolling_restart"])
     @pytest.mark.release
     def test_a_planned_change_gives_the_key_another_primary(self, redis_sandbox, change):
         client, old = replicated_write(redis_sandbox, change), redis_sandbox.primary(KEY)
