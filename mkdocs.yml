@@ -48,6 +48,7 @@ nav:
       - Several hosts: guide/hosts.md
       - A second site: guide/standby.md
       - Two people and CI: guide/team.md
+      - Staging and production: guide/staging.md
       - Your own Pulumi program: guide/integrate.md
   - Use it:
       - Connect an application: guide/connecting.md

@@ -18,6 +18,7 @@ from topologies.health.diagnosing.problem_types import StackState
 from topologies.health.observing.observation import Observation
 from topologies.remedies import Advice
 from topologies.stack.inventory import Inventory
+from topologies.util.byte_sizes import format_bytes
 
 COLOURS = {StackState.OK: "green", StackState.DEGRADED: "yellow", StackState.UNKNOWN: "magenta", StackState.DOWN: "red"}
 NUMBERS = ("shard", "lag", "memory", "keys")
@@ -29,14 +30,7 @@ LEFT_OUT_FIRST = ("persistence", "slots", "shard", "memory")
 
 def size(count: int | None) -> str:
     """Bytes for a table: 2359296 -> '2.2M'."""
-    if count is None:
-        return ""
-    amount = float(count)
-    for unit in ("B", "K", "M", "G"):
-        if amount < 1024 or unit == "G":
-            return f"{amount:.0f}{unit}" if unit == "B" else f"{amount:.1f}{unit}"
-        amount /= 1024
-    raise AssertionError
+    return "" if count is None else format_bytes(count).replace(" ", "").removesuffix("iB")
 
 
 def table(observation: Observation, inventory: Inventory) -> FittingTable:

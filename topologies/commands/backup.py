@@ -334,7 +334,7 @@ def import_key_command(
 def _read_key(file: Path) -> str:
     try:
         return read_user_text(file)
-    except (OSError, UnicodeDecodeError) as error:
+    except OSError as error:
         raise UsageError(f"the key {file} cannot be read: {error}; name a file that `backup export-key` wrote") from None
 
 

@@ -59,7 +59,9 @@ StallOption = Annotated[
 ]
 RateOption = Annotated[
     float | None,
-    typer.Option("--rate-mb", min=0.1, help="Move key by key, at most this many MB/s from or to a node; default: no limit."),
+    typer.Option(
+        "--rate-mb", min=0.1, max=100_000, help="Move key by key, at most this many MB/s from or to a node; default: no limit."
+    ),
 ]
 
 

@@ -19,7 +19,7 @@ def main(
     stack: StackOption,
     as_json: JsonOption = False,
     watch: Annotated[bool, typer.Option("--watch", help="Refresh until Ctrl-C; with --json one line per refresh.")] = False,
-    interval: Annotated[float, typer.Option(min=0.2, help="Seconds between two refreshes with --watch.")] = 2.0,
+    interval: Annotated[float, typer.Option(min=0.2, max=3600, help="Seconds between two refreshes with --watch.")] = 2.0,
 ) -> ExitCode:
     """Show role, shard, slots, lag, memory, keys, persistence and health of every node, and a verdict."""
     with stack.home.deriving_key() if isinstance(stack, SpecStack) else nullcontext():
