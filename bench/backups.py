@@ -270,7 +270,7 @@ def _back_up_and_restore(stack: Measured, figures: dict[str, list[float]], usage
     listed = stack.timed(f"{RESTIC} snapshots --no-lock")
     _settle(access)
     with measured(usages["restore"]):
-        restore = stack.command(OPEN.partition(";")[0], "restore", "--replace", then=lambda: _write(access))
+        restore = stack.command(OPEN.partition(";")[0], "restore", "--accept-loss", then=lambda: _write(access))
     steps, loaded = restore.result["seconds"], _load_seconds(stack.primary)
     figures["open"].append(restore.until_seconds)
     figures["open within"].append(steps["open"])

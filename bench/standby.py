@@ -75,7 +75,7 @@ def promotion(sites: Sites, is_forced: bool) -> tuple[float, float]:
         if is_forced:
             sites.machines.tell("lose", "1")
         began = time.monotonic()
-        promote(sites.standby, *(["--force"] if is_forced else []))
+        promote(sites.standby, *(["--accept-loss"] if is_forced else []))
     if is_forced:  # also after the last round: a lost host cannot be removed cleanly
         sites.machines.tell("restart", "1")
     client: Any = application_client(standby)

@@ -152,14 +152,14 @@ COMMANDS = {
         ("backup create --stack {stack}", "backup verify --stack {stack}"), "", lambda _: True, WITH_BACKUPS, "containers"
     ),
     "restore": Command(
-        ("restore --stack {stack} --from {backup} --replace",), "the keys of the backup are there", _holds_the_first_keys,
+        ("restore --stack {stack} --backup {backup} --accept-loss",), "the keys of the backup are there", _holds_the_first_keys,
         WITH_BACKUPS, "containers",
     ),
     "restore-second": Command(
-        ("restore --stack {stack} --at {second} --replace",), "the keys of that second are there, and no others",
+        ("restore --stack {stack} --at {second} --accept-loss",), "the keys of that second are there, and no others",
         _holds_only_the_first_keys, {"backups": ("archive",)},
     ),
-    "replay": Command(("replay --stack {stack} --replace {file}",), "the keys of the file are there", _holds_the_first_keys),
+    "replay": Command(("replay --stack {stack} --accept-loss {file}",), "the keys of the file are there", _holds_the_first_keys),
     "migrate-and-back": Command(
         ("migrate run --from stack:{stack} --stack {spare}", "migrate cut-over --stack {spare}", "migrate back --stack {spare}"),
         "there is a primary", _has_primary, {"standby": ("off",)},
@@ -169,7 +169,7 @@ COMMANDS = {
         {"spec": ("hosts",), "timing": ("in-outage",), "wait": ("on", "long")},
     ),
     "promote": Command(("promote --stack {other}",), "the promoted site has a primary", _has_primary, WITH_STANDBY),
-    "force-promote": Command(("promote --stack {other} --force",), "the promoted site has a primary", _has_primary, WITH_STANDBY),
+    "force-promote": Command(("promote --stack {other} --accept-loss",), "the promoted site has a primary", _has_primary, WITH_STANDBY),
 }  # fmt: skip
 STOP_WRITES = (
     "turn-on-tls", "down-and-up", "rotate", "restore", "restore-second", "replay", "migrate-and-back", "promote", "force-promote",

@@ -13,7 +13,7 @@ from topologies.errors import ExitCode
 PAUSE_SECONDS = 3
 LOOKS_AFTER_A_SUCCESS, LOOKS_BEFORE_A_LOSS, LOOKS_BEFORE_GIVING_UP = 1, 3, 6
 """Much heals by itself, so the user looks again after a pause, and more often the more is at stake."""
-ONLY_SHOW = frozenset({"status", "logs", "doctor", "drift", "ls", "cli", "connection", "list", "--dry-run", "--plan", "--help"})
+ONLY_SHOW = frozenset({"status", "logs", "doctor", "drift", "ls", "cli", "connection", "list", "--dry-run", "--help"})
 
 
 @dataclass(frozen=True)

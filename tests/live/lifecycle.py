@@ -304,5 +304,5 @@ def wait_for_takeover(stack: Stack, access: Access, lost_node: str) -> None:
     """Wait until another node of the shard is primary; where nothing fails over by itself, promote one as its operator would."""
     if access.inventory.topology == "replication":
         target = next(name for name, role in sorted(roles(access).items()) if role == "replica")
-        stack.script("switchover", "--takeover", "--to", target).ok()
+        stack.script("switchover", "--accept-loss", "--to", target).ok()
     stack.wait_promoted(access, lost_node, RECOVERY_SECONDS)

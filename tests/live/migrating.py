@@ -13,7 +13,7 @@ PASSWORD = "of the compose file"
 def migrate(stack: Stack, command: str, *options: str, password: str = PASSWORD) -> Result:
     """Run a command for a stack; the password is in the environment."""
     env = stack.env | {"REDIS_SOURCE_PASSWORD": password}
-    return run([sys.executable, "scripts/migrate.py", command, "--to", stack.name, *options], env, 300)
+    return run([sys.executable, "scripts/migrate.py", command, "--stack", stack.name, *options], env, 300)
 
 
 @contextmanager

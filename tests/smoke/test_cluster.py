@@ -30,7 +30,7 @@ def test_a_restore_brings_back_exactly_what_was_backed_up(stack):
         fill_all_types(client, "later", KEYS_PER_TYPE)
         client.delete(*list(before)[::2])
     stack.script("restore").failed(64).says("which a restore would replace")
-    stack.script("restore", "--from", backup["id"], "--replace").ok()
+    stack.script("restore", "--backup", backup["id"], "--accept-loss").ok()
     assert contents(access) == before
     stack.wait_healthy(access, HANG_SECONDS)
 

@@ -1,7 +1,7 @@
 """Which step comes next: a seeded choice among those that are possible in the present state. Pure.
 
-A step is a command as a user types it, without --stack: `drill run crash-primary --seed 12`, `set shards=4`, `restore --from 2`.
-`set` stands for `pulumi config set` and `pulumi up`; --from counts the backups of the run.
+A step is a command as a user types it, without --stack: `drill run crash-primary --seed 12`, `set shards=4`, `restore --backup 2`.
+`set` stands for `pulumi config set` and `pulumi up`; --backup counts the backups of the run.
 """
 
 import random
@@ -131,7 +131,7 @@ def read_script(text: str) -> Script:
         if step[0] == "restore" and int(step[2]) > backups:
             raise InvalidInput(
                 f"step {number}, `{written(step)}`, needs backup {step[2]} of the run, but the steps before it make only "
-                f"{backups}; --from counts each `backup create`"
+                f"{backups}; --backup counts each `backup create`"
             )
         backups += step[0] == "backup"
     options = list(pairwise(shlex.split(lines[0]) if lines and lines[0].startswith("#") else ()))
@@ -169,7 +169,7 @@ def steps_of_kind(state: State, kind: str) -> list[Step]:
         return [("set", *(f"{name}={value}" for name, value in change.items())) for change in CHANGES]
     if kind == "restore":
         oldest = max(1, state.backups + 1 - RESTORABLE)
-        return [("restore", "--from", str(number), "--replace") for number in range(oldest, state.backups + 1)]
+        return [("restore", "--backup", str(number), "--accept-loss") for number in range(oldest, state.backups + 1)]
     if kind == "reshard":
         weights = [("reshard", "--weights", f"{shard}={weight}") for shard in state.inventory.shards for weight in ("0.5", "2")]
         return [("reshard",), ("reshard", "--by", "keys"), *weights] if state.spec.topology == "cluster" else []

@@ -25,7 +25,6 @@ from topologies.commands._output import make_console as make_console  # noqa: PL
 from topologies.commands._output import print_json as print_json  # noqa: PLC0414
 from topologies.commands._output import replace_closed_streams, tolerate_any_locale
 from topologies.commands._signals import end_at_once_on_signals, interruptible
-from topologies.commands._vocabulary import hide_former_spellings
 from topologies.docker.engine.docker_context import use_docker_context
 from topologies.errors import ExitCode, ToolkitError
 from topologies.paths import state_folder
@@ -188,7 +187,6 @@ def as_command(command: Callable[..., Any] | typer.Typer) -> Any:
     found = typer.main.get_command(_app(command))
     _add_project_options(found)
     add_verbose_option(found)
-    hide_former_spellings(found)
     hide_types(found)
     for inner in getattr(found, "commands", {}).values():  # typer would cut the first sentence off at the end of the line
         inner.short_help = inner.get_short_help_str(limit=sys.maxsize)

@@ -1,14 +1,10 @@
 """The archive for point-in-time recovery, which the backup agent writes and `restore --at` reads."""
 
 from datetime import UTC, datetime
-from typing import Annotated
-
-import typer
 
 from topologies.backup.point_in_time.extract_moment import archived, extracted_moment
 from topologies.backup.point_in_time.restore_plan import NodeArchive, ranges, restorable
 from topologies.backup.restore.by_copy import copy_into_closed_stack
-from topologies.commands._chosen_stack import YesOption
 from topologies.commands._command import JsonOption, StackOption, make_console, new_app, print_json
 from topologies.commands.backup import backups_of
 from topologies.commands.replay import as_data, show, telling
@@ -16,6 +12,7 @@ from topologies.docker.state.state_guard import current_access
 from topologies.errors import UsageError
 from topologies.provision.lifecycle.confirmation import confirm_replacing
 from topologies.servers.closed_for_restore import MOMENT, with_source
+from topologies.stack.stack import Stack
 
 app = new_app(help=__doc__)
 
@@ -33,6 +30,11 @@ def second_of(text: str) -> int:
 
 def utc_time(second: int) -> str:
     return f"{datetime.fromtimestamp(second, UTC):%Y-%m-%dT%H:%M:%SZ}"
+
+
+@app.callback()
+def main() -> None:
+    pass  # without a callback, typer would drop the name of the only subcommand
 
 
 @app.command("ranges")
@@ -60,21 +62,8 @@ def show_ranges(stack: StackOption, as_json: JsonOption = False) -> None:
         make_console().print(f"{name}: {periods}")
 
 
-@app.command(hidden=True)  # `restore --at` does the same
-def restore(
-    stack: StackOption,
-    at: Annotated[str, typer.Option(metavar="TIME", help="The second, to its end: Unix seconds or ISO 8601.")],
-    to: Annotated[
-        str | None, typer.Option("--into", "--to", metavar="STACK", help="The stack that gets the data; default: the same one.")
-    ] = None,
-    replace: Annotated[bool, typer.Option("--accept-loss", "--replace", help="Give up what the target holds now.")] = False,
-    as_json: JsonOption = False,
-    owner: Annotated[
-        str | None, typer.Option("--owner", metavar="ID", help="Whose archive to read; `ranges` shows the owner ids.")
-    ] = None,
-    yes: YesOption = False,
-) -> None:
-    """Restore the data that --stack held at the end of a given second, into a stack of any shape.
+def restore_moment(stack: Stack, at: str, to: str | None, replace: bool, as_json: bool, owner: str | None, yes: bool) -> None:
+    """`restore --at`: restore the data that a stack held at the end of a given second, into a stack of any shape.
 
     The target is closed to applications until its digest matches.
     """

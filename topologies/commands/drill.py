@@ -63,7 +63,7 @@ AcksOption = Annotated[
 ]
 FromOption = Annotated[
     Literal["network", "host"],
-    typer.Option("--clients-on", "--from", help="Clients in the stack's network, or through published ports."),
+    typer.Option("--clients-on", help="Clients in the stack's network, or through published ports."),
 ]
 WorkloadOption = Annotated[
     str | None,

@@ -72,7 +72,7 @@ app = new_app(help=__doc__)
 
 FROM_HELP = "A server of the source: redis://USER@HOST:PORT, or rediss:// for TLS; or stack:NAME, or compose:SERVICE."
 FromOption = Annotated[str, typer.Option("--from", metavar="URL", help=FROM_HELP)]
-ToOption = Annotated[Stack, stack_option("--stack", "--to", help_text="The stack that gets the data.")]
+ToOption = Annotated[Stack, stack_option("--stack", help_text="The stack that gets the data.")]
 PasswordOption = Annotated[
     Path | None,
     typer.Option("--password-file", metavar="FILE", help=f"The password of the source; default: {PASSWORD}, or a prompt."),
@@ -96,7 +96,7 @@ def plan(
     source: FromOption,
     stack: Annotated[
         str | None,
-        typer.Option("--stack", "--to", metavar="STACK", help="The stack that will get the data.", callback=lambda value: value),
+        typer.Option("--stack", metavar="STACK", help="The stack that will get the data.", callback=lambda value: value),
     ] = None,
     topology: Annotated[str | None, typer.Option(help="Another topology than that of the source, for example cluster.")] = None,
     password_file: PasswordOption = None,
@@ -207,7 +207,7 @@ def run(
     authority: AuthorityOption = None,
     replace_data: Annotated[
         bool,
-        typer.Option("--accept-loss", "--replace", help="Give up what the stack holds now, and let a cache take more than fits."),
+        typer.Option("--accept-loss", help="Give up what the stack holds now, and let a cache take more than fits."),
     ] = False,
     again: Annotated[bool, typer.Option("--again", help="Copy everything again instead of resuming.")] = False,
     as_json: JsonOption = False,
@@ -279,7 +279,7 @@ def cut_over_command(
 def back_command(
     stack: ToOption,
     discard: Annotated[
-        bool, typer.Option("--accept-loss", "--replace", help="Give up what only the source holds, and let a cache evict keys.")
+        bool, typer.Option("--accept-loss", help="Give up what only the source holds, and let a cache evict keys.")
     ] = False,
     as_json: JsonOption = False,
 ) -> None:

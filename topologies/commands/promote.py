@@ -17,7 +17,7 @@ def main(
     stack: StackOption,
     force: Annotated[
         bool,
-        typer.Option("--accept-loss", "--force", help="Promote without the other site; writes that the standby lacks are lost."),
+        typer.Option("--accept-loss", help="Promote without the other site; writes that the standby lacks are lost."),
     ] = False,
     as_json: JsonOption = False,
 ) -> ExitCode:

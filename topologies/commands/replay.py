@@ -44,7 +44,7 @@ def main(
             metavar="FILE", help="For each shard of the source an RDB or append-only file (also gzip), or a folder of them."
         ),
     ],
-    replace: Annotated[bool, typer.Option("--accept-loss", "--replace", help="Give up what the stack holds now.")] = False,
+    replace: Annotated[bool, typer.Option("--accept-loss", help="Give up what the stack holds now.")] = False,
     as_json: JsonOption = False,
     yes: YesOption = False,
 ) -> None:

@@ -75,7 +75,7 @@ def limits(stall_ms: float | None, rate_mb: float | None) -> Limits:
 def main(
     context: typer.Context,
     stack: NameOption = None,
-    plan: Annotated[bool, typer.Option("--dry-run", "--plan", help="Show the plan and change nothing.")] = False,
+    plan: Annotated[bool, typer.Option("--dry-run", help="Show the plan and change nothing.")] = False,
     weights: Annotated[
         str,
         typer.Option(metavar="NODE=WEIGHT,…", help="Shares by node or by number of a shard; 1 if not named, 0 gives all away."),

@@ -27,7 +27,7 @@ from topologies.backup.restore.shard_count import bring_up, is_new, require_shar
 from topologies.backup.stack_backups import StackBackups
 from topologies.commands._chosen_stack import YesOption
 from topologies.commands._command import JsonOption, StackOption, make_console, print_json
-from topologies.commands.archive import restore as restore_moment
+from topologies.commands.archive import restore_moment
 from topologies.commands.backup import backups_of
 from topologies.commands.replay import as_data as copy_as_data
 from topologies.commands.replay import show as show_copy
@@ -50,12 +50,12 @@ ARCHIVE = "archive"
 
 def main(
     stack: StackOption,
-    backup: Annotated[str, typer.Option("--backup", "--from", metavar="ID|latest", help="Which backup.")] = LATEST,
+    backup: Annotated[str, typer.Option("--backup", metavar="ID|latest", help="Which backup.")] = LATEST,
     at: Annotated[
         str | None, typer.Option("--at", metavar="TIME", help="The end of this second, from the archive instead of a backup.")
     ] = None,
-    to: Annotated[str | None, typer.Option("--into", "--to", metavar="NAME", help="The stack that gets the data.")] = None,
-    replace: Annotated[bool, typer.Option("--accept-loss", "--replace", help="Give up the data that the target holds.")] = False,
+    to: Annotated[str | None, typer.Option("--into", metavar="NAME", help="The stack that gets the data.")] = None,
+    replace: Annotated[bool, typer.Option("--accept-loss", help="Give up the data that the target holds.")] = False,
     rebuild_first: Annotated[
         bool, typer.Option("--rebuild", help="First create the nodes that are gone with their volumes.")
     ] = False,

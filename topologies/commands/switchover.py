@@ -25,9 +25,7 @@ def main(
     to: Annotated[str | None, typer.Option(metavar="NODE", help="The replica to promote; default: the most advanced.")] = None,
     takeover: Annotated[
         bool,
-        typer.Option(
-            "--accept-loss", "--takeover", help="Promote without the old primary; writes that the replica lacks are lost."
-        ),
+        typer.Option("--accept-loss", help="Promote without the old primary; writes that the replica lacks are lost."),
     ] = False,
     as_json: JsonOption = False,
 ) -> int:

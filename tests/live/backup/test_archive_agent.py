@@ -125,7 +125,7 @@ def moment_of(access: Access, name: str) -> tuple[int, Any]:
 
 
 def restore(stack: Stack, second: int) -> None:
-    stack.script("restore", "--at", str(second), "--replace").ok().says("found the same", "apart")
+    stack.script("restore", "--at", str(second), "--accept-loss").ok().says("found the same", "apart")
 
 
 def in_repository(stack: Stack, script: str) -> None:
@@ -142,7 +142,7 @@ def test_a_flushall_is_undone_from_the_repository_alone(stack: Stack) -> None:
     after = fill(access, "after-the-flush", 100)
     wait_archived(stack, servers_second(access))
     stack.script("status").ok().says("archived from")
-    stack.script("restore", "--at", str(second - 100_000), "--replace").failed(69).says("the archive has")
+    stack.script("restore", "--at", str(second - 100_000), "--accept-loss").failed(69).says("the archive has")
 
     agent = stack.container("backup-agent")
     agent.remove(force=True)
@@ -248,7 +248,7 @@ def test_slots_that_moved_are_followed_and_seconds_with_an_open_slot_are_refused
         opened = hold_a_slot_open(access)
         wait_archived(stack, moment_of(access, "closed")[0])
         flush(access)
-        told = stack.script("restore", "--at", str(opened), "--replace").failed(69).says("the archive has", "nearest")
+        told = stack.script("restore", "--at", str(opened), "--accept-loss").failed(69).says("the archive has", "nearest")
         print(told.errors)
         restore(stack, after)
         assert lost(access, early) == []
@@ -294,7 +294,7 @@ def test_what_is_written_after_a_restore_by_files_comes_back_with_them_and_not_w
     wait_archived(stack, servers_second(access))
     forget = "rm -f /archive/agent/*/*/appendonly.aof.1.*"  # as an hour later
     assert stack.container("backup-agent").exec_run(["sh", "-c", forget]).exit_code == 0
-    stack.script("restore", "--from", "latest", "--replace").ok()
+    stack.script("restore", "--backup", "latest", "--accept-loss").ok()
     wait_archived(stack, servers_second(access))  # seconds of a restart are refused
     second, after = moment_of(access, "after")
     wait_archived(stack, second)

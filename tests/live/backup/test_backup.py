@@ -71,7 +71,7 @@ class TestCluster:
 
         stack.script("restore").failed(64).says("which a restore would replace")
         access = lose_everything(stack)
-        told = json.loads(stack.script("restore", "--from", "latest", "--json").ok().output)
+        told = json.loads(stack.script("restore", "--backup", "latest", "--json").ok().output)
         assert told["backup"] == manifest["id"]
         assert sum(told["keys"].values()) == len(before)
         assert contents(access) == before
@@ -99,7 +99,7 @@ class TestCluster:
         access = stack.access()
         before = contents(access)
         newest = made(stack)["id"]
-        command = [sys.executable, str(ROOT / "scripts" / "restore.py"), "--stack", stack.name, "--replace"]
+        command = [sys.executable, str(ROOT / "scripts" / "restore.py"), "--stack", stack.name, "--accept-loss"]
         process = subprocess.Popen(command, env=stack.env, cwd=ROOT, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         one = stack.container("node-1-1")
 
@@ -111,7 +111,7 @@ class TestCluster:
         os.kill(process.pid, signal.SIGKILL)
         process.wait()
         wait_until("the end of the job", lambda: " ".join(jobs(stack)), 60)
-        stack.script("restore", "--from", newest, "--replace").ok()
+        stack.script("restore", "--backup", newest, "--accept-loss").ok()
         assert contents(access) == before
         stack.wait_healthy(access, 30)
 

@@ -140,7 +140,7 @@ class TestFailover:
         slow_snapshots(access, 0)
         stack.script("backup", "verify", "latest").ok()
         assert lost(access, ledger) == []
-        stack.script("restore", "--from", "latest", "--replace").ok()
+        stack.script("restore", "--backup", "latest", "--accept-loss").ok()
         assert lost(access, ledger) == []
 
 
@@ -153,16 +153,16 @@ class TestKilledRestore:
         fill(access, "kept", KEYS)
         before = contents(access)
         newest = made(stack)["id"]
-        whole = stack.script("restore", "--from", newest, "--replace").ok().seconds
+        whole = stack.script("restore", "--backup", newest, "--accept-loss").ok().seconds
         for share in instants:
             fill(access, "later", 10)
             instant = share * whole
-            killed = kill_after(begin(stack, "restore", "--from", newest, "--replace"), instant)
+            killed = kill_after(begin(stack, "restore", "--backup", newest, "--accept-loss"), instant)
             wait_until("the end of the jobs", lambda: " ".join(jobs(stack)), 60)
             told = f"killed after {instant:.2f} of {whole:.2f} s" if killed else "it had ended"
             print(told)
             assert visible_keys(access) in (None, len(before), len(before) + 10), told
-            stack.script("restore", "--from", newest, "--replace").ok()
+            stack.script("restore", "--backup", newest, "--accept-loss").ok()
             assert contents(access) == before, told
             stack.wait_healthy(access, 60)
             assert visible_keys(access) == len(before)
@@ -212,7 +212,7 @@ class TestKilledReshape:
         with throw_away_stack("cut-other", spec, tmp_path_factory.mktemp("other"), request.config) as other:
             other.up().ok()
             access = other.access()
-            words = ("--to", other.name, "--replace")
+            words = ("--into", other.name, "--accept-loss")
 
             def restore() -> Result:
                 return run([sys.executable, "scripts/restore.py", "--stack", stack.name, *words], other.env).ok()
@@ -264,7 +264,7 @@ class TestRepositoryGoesAway:
                 states = [row["state"] for row in listed(stack)]
                 assert (states.count("complete"), states.count("unfinished")) == (3, 0), states
                 stack.script("backup", "verify", "latest").ok()
-                stack.script("restore", "--replace").ok()
+                stack.script("restore", "--accept-loss").ok()
                 assert lost(access, ledger) == []
 
     def test_a_restore_goes_on_when_it_is_back_and_one_that_was_given_up_leaves_no_half_file(
@@ -301,7 +301,7 @@ class TestRepositoryGoesAway:
 
 def fetching(stack: Stack) -> "subprocess.Popen[bytes]":
     """A restore that has begun to fetch a file."""
-    process = begin(stack, "restore", "--replace")
+    process = begin(stack, "restore", "--accept-loss")
     wait_until("a file under way", lambda: "" if staged_bytes(stack) > 4 << 20 else "not yet", 120, poll_seconds=0.05)
     return process
 

@@ -84,6 +84,6 @@ def test_backups_in_a_bucket_are_made_verified_checked_pruned_and_restored(stack
     stack.script("backup", "prune").ok()
     checked = stack.script("backup", "check", "--read-data")
     assert "BAD integrity" not in checked.text, checked.told()
-    stack.script("restore", "--from", newest, "--replace").ok().says("digest as in the catalogue")
+    stack.script("restore", "--backup", newest, "--accept-loss").ok().says("digest as in the catalogue")
     assert lost(access, ledger) == []
     assert contents(access) == before

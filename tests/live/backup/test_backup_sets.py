@@ -55,7 +55,7 @@ def test_with_a_pause_the_shards_are_cut_at_once(stack: Stack) -> None:
         told = made(stack, "--no-digest")
         load.wait_for(len(load.ledger.acknowledged) + 300)
     assert told["consistent"] and 0 < told["pause_seconds"] * 1000 <= PAUSE_MILLISECONDS
-    stack.script("restore", "--from", told["id"], "--replace").ok()
+    stack.script("restore", "--backup", told["id"], "--accept-loss").ok()
     missing = set(lost(access, load.ledger))
     there = [key not in missing for key in load.ledger.acknowledged]
     assert any(there) and not all(there)
@@ -70,11 +70,11 @@ def test_a_shard_that_is_missing_from_a_set_is_named_and_nothing_is_touched(stac
     container = restic(stack, f"restic forget {snapshot}")
     assert container.wait()["StatusCode"] == 0, container.logs()
     container.remove(v=True)
-    for words in (("backup", "verify"), ("restore", "--replace"), ("restore", "--replace", "--shard", "2")):
+    for words in (("backup", "verify"), ("restore", "--accept-loss"), ("restore", "--accept-loss", "--shard", "2")):
         stack.script(*words).failed(10).says("shard 2", "missing")
     assert lost(access, ledger) == []
     assert [row["state"] for row in listed(stack)][-2:] == ["complete", "damaged"]
-    stack.script("restore", "--from", whole, "--replace").ok()
+    stack.script("restore", "--backup", whole, "--accept-loss").ok()
     assert lost(access, ledger) == []
 
 

@@ -55,7 +55,7 @@ def test_a_repository_with_another_password_is_not_written_to(make, tmp_path: An
     key.write_text(stack.script("backup", "export-key", text=PASSPHRASE).ok().output)
     stack.script("backup", "secret", "password", text="quite another one").ok().says("the former one is kept")
     refusal = stack.script("backup", "create").failed(69).says("has another password")
-    stack.script("restore", "--replace").failed(69).says("has another password")
+    stack.script("restore", "--accept-loss").failed(69).says("has another password")
     stack.script("backup", "import-key", str(key), text=PASSPHRASE).failed(65).says("another repository password")
     stack.script("backup", "import-key", str(key), "--replace", text=PASSPHRASE).ok()
     stack.script("backup", "verify").ok().says("500 keys loaded")
@@ -95,7 +95,7 @@ def test_two_restores_at_once_into_one_stack_leave_what_was_backed_up(stack: Sta
     before = contents(access)
     stack.script("backup", "create").ok()
     fill(access, "later", 10)
-    both = [begin(stack, "restore", "--replace") for _ in range(2)]
+    both = [begin(stack, "restore", "--accept-loss") for _ in range(2)]
     told = [process.communicate(timeout=180)[0].decode() for process in both]
     codes = [process.returncode for process in both]
     print(codes)
@@ -153,7 +153,7 @@ def test_a_cache_that_is_always_full_restores_its_own_backup(
         assert client.info("stats")["evicted_keys"] > 1000
         before = client.dbsize()
         stack.script("backup", "create").ok()
-        stack.script("restore", "--replace").ok().says("digest as in the catalogue")
+        stack.script("restore", "--accept-loss").ok().says("digest as in the catalogue")
         assert client.dbsize() > 0.95 * before
         assert client.config_get("maxmemory") == {"maxmemory": str(32 << 20)}
         client.close()
@@ -189,7 +189,7 @@ def test_a_repository_that_nobody_serves_is_named_within_a_minute_and_nothing_is
     stack.configure(**{"backup.repository": place})
     try:
         stack.up().ok()
-        for words in (("backup", "create"), ("restore", "--replace")):
+        for words in (("backup", "create"), ("restore", "--accept-loss")):
             told = stack.script(*words, seconds=PATIENCE_SECONDS).failed(69).says(place, "did not answer within", "refused")
             assert told.seconds < PATIENCE_SECONDS
         stack.script("backup", "check", seconds=PATIENCE_SECONDS).failed(10).says("BAD repository", "did not answer within")
@@ -216,7 +216,7 @@ def test_a_repository_elsewhere_that_goes_away_is_back_with_all_backups_when_it_
                 stack.script("backup", "create", seconds=PATIENCE_SECONDS).failed(69).says("did not answer within")
             stack.script("backup", "verify", "latest").ok().says("500 keys loaded")
             stack.script("backup", "create").ok()
-            stack.script("restore", "--replace").ok()
+            stack.script("restore", "--accept-loss").ok()
             assert lost(stack.access(), ledger) == []
 
 
@@ -232,7 +232,7 @@ def test_a_backup_of_a_newer_engine_is_refused_and_the_target_keeps_what_it_has(
         with throw_away_stack("older", spec, tmp_path_factory.mktemp("older"), request.config) as target:
             target.up().ok()
             mine = fill(target.access(), "mine", 50)
-            command = [sys.executable, "scripts/restore.py", "--stack", stack.name, "--to", target.name, "--replace"]
+            command = [sys.executable, "scripts/restore.py", "--stack", stack.name, "--into", target.name, "--accept-loss"]
             run(command, target.env).failed(10).says(
                 "the backup was made by redis 8.", "newer than what redis 7.0", "Nothing was changed"
             )
@@ -254,7 +254,7 @@ def test_a_target_with_too_little_disk_is_refused_and_keeps_what_it_has(
         engine().volumes.create(f"redis-{target.name}-node-1-data", driver="local", driver_opts=options, labels=labels)
         target.up().ok()
         mine = fill(target.access(), "mine", 50)
-        command = [sys.executable, "scripts/restore.py", "--stack", stack.name, "--to", target.name, "--replace"]
+        command = [sys.executable, "scripts/restore.py", "--stack", stack.name, "--into", target.name, "--accept-loss"]
         run(command, target.env).failed(69).says("node-1: 2", "MiB of disk space are needed", "nothing was replaced")
         assert lost(target.access(), mine) == []
         assert target.container("node-1").attrs["State"]["Running"]

@@ -72,9 +72,9 @@ def test_status_reminds_until_the_key_was_exported(stack: Stack) -> None:
 
 
 def test_a_backup_becomes_a_new_cluster_of_so_many_shards(stack: Stack, copy: Stack) -> None:
-    stack.script("restore", "--to", copy.name, "--shards", "2").failed(65).says("at least 3 primaries")
+    stack.script("restore", "--into", copy.name, "--shards", "2").failed(65).says("at least 3 primaries")
     assert copy.leftovers() == []
-    stack.script("restore", "--to", copy.name, "--shards", "3").ok().says("is up with 3 shards")
+    stack.script("restore", "--into", copy.name, "--shards", "3").ok().says("is up with 3 shards")
     assert contents(copy.access()) == contents(stack.access())
-    stack.script("restore", "--to", copy.name, "--shards", "4", "--replace").failed(64).says("has 3 shards, not 4")
-    stack.script("restore", "--to", copy.name, "--shards", "3", "--replace").ok()
+    stack.script("restore", "--into", copy.name, "--shards", "4", "--accept-loss").failed(64).says("has 3 shards, not 4")
+    stack.script("restore", "--into", copy.name, "--shards", "3", "--accept-loss").ok()

@@ -41,7 +41,7 @@ def test_repository_and_exported_key_are_enough(
         judged = json.loads(second.script("backup", "prune", "--json").ok().output)
         assert judged == [], "the backups of the first machine are not this one's own, also before it is up"
         second.up().ok()
-        second.script("restore", "--from", "latest").ok().says("digest as in the catalogue")
+        second.script("restore", "--backup", "latest").ok().says("digest as in the catalogue")
         access = second.access()
         assert lost(access, ledger) == []
         assert lost(access, Ledger(before)) == []
@@ -63,7 +63,7 @@ def test_an_empty_backup_of_the_new_machine_is_not_the_latest(tmp_path, tmp_path
         second.script("backup", "create").ok()  # as its schedule would
         second.script("restore").failed(65).says(f"--backup {good}")
         second.script("backup", "rehearse", good).ok()
-        second.script("restore", "--from", good).ok()
+        second.script("restore", "--backup", good).ok()
         assert lost(second.access(), ledger) == []
 
 
@@ -90,11 +90,11 @@ def test_a_second_of_a_machine_that_is_gone_is_restored_on_another_one(
         wait_archived(second, servers_second(access))
         mine, new = moment_of(access, "mine")
         for second_there, there, gone in ((at, ledger, after), (late, after, ledger)):
-            second.script("restore", "--at", str(second_there), "--replace").ok().says("found the same")
+            second.script("restore", "--at", str(second_there), "--accept-loss").ok().says("found the same")
             assert lost(access, there) == []
             assert len(lost(access, gone)) == 500
         wait_archived(second, mine)
-        second.script("restore", "--at", str(mine), "--replace").ok()
+        second.script("restore", "--at", str(mine), "--accept-loss").ok()
         assert lost(access, new) == []
     shutil.rmtree(repository, ignore_errors=True)
 

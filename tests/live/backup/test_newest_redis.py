@@ -41,7 +41,7 @@ def test_a_second_after_growing_is_restored(stack):
     second = servers_second(access)
     wait_archived(stack, second)
     flush(access)
-    stack.script("restore", "--at", str(second), "--replace").ok().says("found the same")
+    stack.script("restore", "--at", str(second), "--accept-loss").ok().says("found the same")
     assert contents_of(access) == expected
 
 
@@ -51,5 +51,5 @@ def test_a_backup_verifies_and_is_restored(stack):
     stack.script("backup", "create").ok()
     stack.script("backup", "verify").ok().says("digest compared")
     flush(access)
-    stack.script("restore", "--replace").ok().says("digest as in the catalogue")
+    stack.script("restore", "--accept-loss").ok().says("digest as in the catalogue")
     assert contents_of(access) == expected

@@ -46,7 +46,7 @@ def test_a_backup_is_verified_and_restored_and_a_snapshot_is_replayed(remote, tm
 
     stack.script("backup", "create").ok()
     stack.script("backup", "rehearse").ok()
-    restored = json.loads(stack.script("restore", "--replace", "--compare-digest", "--json").ok().output)
+    restored = json.loads(stack.script("restore", "--accept-loss", "--compare-digest", "--json").ok().output)
     assert restored["digest"]["compared_keys"] == len(data)
 
     with application_client(stack.access(), user="admin") as client:

@@ -47,7 +47,7 @@ def moment(stack: Stack) -> tuple[int, Any]:
 
 def restore_until(stack: Stack, phase: str, do: Callable[["subprocess.Popen[str]"], None], *options: str) -> tuple[int, str]:
     """Begin a restore, and `do` something when it says `phase`. Returns exit code and output."""
-    command = [sys.executable, "-u", "scripts/restore.py", "--stack", stack.name, "--replace", *options]
+    command = [sys.executable, "-u", "scripts/restore.py", "--stack", stack.name, "--accept-loss", *options]
     process = subprocess.Popen(command, cwd=ROOT, env=stack.env, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
     assert process.stdout is not None
     said = []
@@ -86,7 +86,7 @@ def test_a_restore_starts_a_stopped_replica(stack: Stack, moment: tuple[int, Any
     stack.script("restore", "--at", str(second)).failed(64).says("--accept-loss gives them up")
     assert lost(stack.access(), later) == []
     stack.container("node-2").stop()
-    stack.script("restore", "--at", str(second), "--replace").ok().says("found the same")
+    stack.script("restore", "--at", str(second), "--accept-loss").ok().says("found the same")
     assert lost(stack.access(), before) == []
     assert len(lost(stack.access(), later)) == 50
     restart(stack)

@@ -49,7 +49,7 @@ def backed_up(stack):
 
 def test_files_prove_a_restore_unless_the_digest_is_asked_for(stack, backed_up):
     for options, by_files in (((), True), (("--compare-digest",), False)):
-        told = json.loads(stack.script("restore", "--replace", "--json", *options).ok().output)
+        told = json.loads(stack.script("restore", "--accept-loss", "--json", *options).ok().output)
         assert (told["proven_by_files"], told["digest"]["compared_keys"]) == (by_files, 50)
         assert told["seconds"]["verified"] <= told["seconds"]["open"] <= told["seconds"]["redundant"]
         assert (lost(stack.access(), backed_up), closed_volumes(stack)) == ([], [])

@@ -91,7 +91,7 @@ def test_a_backup_is_restored(stack):
     access = stack.access()
     ledger = fill(access, "kept", 200)
     backup = json.loads(stack.script("backup", "create", "--json").ok().output)
-    stack.script("restore", "--from", backup["id"], "--replace").ok()
+    stack.script("restore", "--backup", backup["id"], "--accept-loss").ok()
     assert lost(access, ledger) == []
     assert_serves(stack, "localhost")
 
@@ -108,7 +108,7 @@ def test_shards_come_and_go_under_load(stack):
 def test_a_running_redis_moves_in(stack):
     with plain_source() as source:
         source.fill(500)
-        migrate(stack, "run", "--from", source.url, "--replace", password="").ok()
+        migrate(stack, "run", "--from", source.url, "--accept-loss", password="").ok()
         assert json.loads(migrate(stack, "cut-over", "--json", password="").ok().output)["keys"] == 500
         migrate(stack, "confirm", password="").ok()
     assert_serves(stack, "localhost")

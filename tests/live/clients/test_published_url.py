@@ -70,7 +70,7 @@ def test_a_drill_leaves_the_role_where_it_found_it(stack: Stack, tmp_path: Path)
 def test_a_takeover_publishes_the_new_primary_and_leaves_the_old_one_stopped(stack: Stack) -> None:
     old = str(stack.access().inventory.published_primary)
     stack.container(old).kill()
-    stack.script("switchover", "--takeover").ok()
+    stack.script("switchover", "--accept-loss").ok()
     write(url_of(stack))
     assert stack.container(old).status == "exited"
     stack.script("up").ok()

@@ -103,7 +103,7 @@ def test_a_stack_with_data_is_not_touched_unless_it_is_given_up(
     arguments = [str(path) for path in source[0]]
     stack.script("replay", *arguments).failed(64).says("--accept-loss gives them up")
     assert to.get("mine") == b"1"
-    stack.script("replay", *arguments, "--replace").ok().says("the digest of", "found the same")
+    stack.script("replay", *arguments, "--accept-loss").ok().says("the digest of", "found the same")
     assert to.get("mine") is None
     saved = tmp_path / "digest.json"
     saved.write_text(stack.script("digest", "--json").ok().output)

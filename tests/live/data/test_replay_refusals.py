@@ -52,7 +52,7 @@ def test_unfit_files_are_refused(stack, files, reason, tmp_path):
     paths = [tmp_path / str(number) for number in range(len(files))]
     for path, data in zip(paths, files, strict=True):
         path.write_bytes(data)
-    stack.script("replay", *map(str, paths), "--replace").failed(65).says(reason)
+    stack.script("replay", *map(str, paths), "--accept-loss").failed(65).says(reason)
 
 
 @pytest.mark.usefixtures("untouched")
@@ -89,8 +89,8 @@ def test_a_newer_rdb_file_must_agree_with_the_append_only_files_beside_it(stack,
         client.config_set("appendonly", "no")
         client.set("second", 2)
         outdated = folder_with_newer_rdb("outdated")
-    stack.script("replay", clean, "--replace").ok()
-    stack.script("replay", outdated, "--replace").failed(65).says("hold different data", "name the one that you mean")
+    stack.script("replay", clean, "--accept-loss").ok()
+    stack.script("replay", outdated, "--accept-loss").failed(65).says("hold different data", "name the one that you mean")
     assert contents(access).keys() == {b"first"}
 
 
@@ -98,5 +98,5 @@ def test_the_commands_after_a_preamble_are_replayed_and_expired_keys_are_counted
     preamble = b"REDIS0009\xfe\x00" + b"".join(b"\x00\x04k%03d\x01v" % number for number in range(100)) + b"\xff" + bytes(8)
     tail = commands(*(f"SET k{number:03} v" for number in range(100, 1000)), "SET old v PXAT 1000")
     (tmp_path / "appendonly.aof").write_bytes(preamble + tail)
-    stack.script("replay", str(tmp_path / "appendonly.aof"), "--replace").ok().says("holds 1,000 keys", "1 key had expired")
+    stack.script("replay", str(tmp_path / "appendonly.aof"), "--accept-loss").ok().says("holds 1,000 keys", "1 key had expired")
     assert len(contents(access)) == 1000

@@ -28,7 +28,7 @@ def test_the_url_leads_to_the_restored_data(stack):
     client_of(stack).set("state", "backed up")
     backup = json.loads(stack.script("backup", "create", "--json").ok().output)
     client_of(stack).set("state", "later")
-    stack.script("restore", "--from", backup["id"], "--replace").ok()
+    stack.script("restore", "--backup", backup["id"], "--accept-loss").ok()
     assert client_of(stack).get("state") == "backed up"
 
 

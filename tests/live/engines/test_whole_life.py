@@ -90,16 +90,16 @@ def scale_and_recover(stack: Stack) -> None:
     wait_until("the next second", lambda: "" if servers_second(stack) > moment else "not over", HANG_SECONDS)
     write(stack, "after-the-moment")
     wait_until("the archive", lambda: "" if archived_until(stack) >= moment else "behind", HANG_SECONDS)
-    stack.script("restore", "--at", str(moment), "--replace").ok()
+    stack.script("restore", "--at", str(moment), "--accept-loss").ok()
     assert data(stack) == at_moment
-    stack.script("restore", "--from", backup["id"], "--replace").ok()
+    stack.script("restore", "--backup", backup["id"], "--accept-loss").ok()
     assert data(stack) == backed_up
 
 
 def move_in(stack: Stack, server) -> None:
     with plain_source(image=f"{server.name}-{server.version}") as source:
         source.fill(100)
-        migrate(stack, "run", "--from", source.url, "--replace", password="").ok()
+        migrate(stack, "run", "--from", source.url, "--accept-loss", password="").ok()
         source.client().set("meanwhile", 1)
         migrate(stack, "cut-over", password="").ok()
         migrate(stack, "confirm", password="").ok()

@@ -62,7 +62,7 @@ def test_a_backup_is_restored(stack):
         redis.set("key", "kept")
         stack.script("backup", "create").ok()
         redis.set("key", "later")
-    stack.script("restore", "--replace").ok()
+    stack.script("restore", "--accept-loss").ok()
     with application_client(stack.access()) as redis:
         assert redis.get("key") == b"kept"
 

@@ -55,7 +55,7 @@ def test_a_backup_brings_back_what_was_deleted(stack: Stack) -> None:
     with Fleet(access) as fleet:
         fleet.each(lambda link: link.ask("FLUSHALL"), [node.name for node in observe_stack(access).nodes if node.is_primary])
     assert len(lost(access, before)) == len(before.acknowledged)
-    stack.script("restore", "--replace").ok().says("restored backup")
+    stack.script("restore", "--accept-loss").ok().says("restored backup")
     assert lost(access, before) == []
 
 

@@ -164,7 +164,7 @@ def test_without_sentinels_a_person_replaces_the_primary_of_a_lost_host(up: Brin
         before = fill(access, "before")
         _, number = lose_primary(stack, machines)
         stack.script("status").failed(ExitCode.MISSED).says("no node on host")
-        stack.script("switchover", "--takeover").ok()
+        stack.script("switchover", "--accept-loss").ok()
         after = fill(access, "after")
         machines.tell("restart", number)
         stack.script("up").ok()

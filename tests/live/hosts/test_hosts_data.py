@@ -64,7 +64,7 @@ def test_a_stack_on_one_machine_moves_to_three(stack: Stack, record_property: Re
         source, target = old.access(), stack.access()
         fill(source, "before", KEYS)
         with MovingLoad([lambda: plain_client(source), lambda: plain_client(target)], "moving") as load:
-            migrate(stack, "run", "--from", f"stack:{stack.name}", "--replace").failed(ExitCode.USAGE).says(
+            migrate(stack, "run", "--from", f"stack:{stack.name}", "--accept-loss").failed(ExitCode.USAGE).says(
                 "is a server of stack"
             )
             migrate(stack, "run", "--from", f"stack:{old.name}", "--accept-loss").ok()
@@ -107,7 +107,7 @@ def test_a_flushall_is_undone_from_the_archive_of_the_files_on_all_hosts(stack: 
     second, ledger = moment_of(access, "before")
     flush(access)
     wait_archived(stack, servers_second(access))
-    stack.script("restore", "--at", str(second), "--replace").ok()
+    stack.script("restore", "--at", str(second), "--accept-loss").ok()
     assert lost(access, ledger) == []
 
 

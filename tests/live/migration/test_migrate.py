@@ -129,7 +129,7 @@ def test_interrupted_at_any_moment_it_goes_on(
 
 def interrupted(stack: Stack, seconds: float, how: signal.Signals, command: str, *options: str) -> bool:
     """Start a command, and send it a signal after some time; returns False when it had ended before."""
-    words = [sys.executable, "scripts/migrate.py", command, "--to", stack.name, *options]
+    words = [sys.executable, "scripts/migrate.py", command, "--stack", stack.name, *options]
     env = stack.env | {"REDIS_SOURCE_PASSWORD": PASSWORD}
     process = subprocess.Popen(words, env=env, cwd=ROOT, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     try:

@@ -84,7 +84,7 @@ def test_a_source_outlives_the_stack_that_took_over(tmp_path: Path, pytestconfig
         with source.client() as client:
             client.execute_command("ACL", "SETUSER", "default", ">other", "+@all")
         migrate(stack, "back").failed(ExitCode.USAGE).says("accepts writes again")
-        migrate(stack, "back", "--replace").ok()
+        migrate(stack, "back", "--accept-loss").ok()
         with source.client() as client:
             assert client.get("new") == b"2"
             assert client.dbsize() == KEYS + 1

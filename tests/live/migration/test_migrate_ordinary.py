@@ -58,7 +58,7 @@ def test_renewed_keys_in_several_databases_move_there_and_back(stack, admin):
         locks = [f"lock:{number}" for number in range(100)]
         writes.write(2000)
         client.mset(dict.fromkeys(locks, "held"))
-        migrate(stack, "run", "--from", source.url, "--replace").ok()
+        migrate(stack, "run", "--from", source.url, "--accept-loss").ok()
         for milliseconds in (500, 59_000):
             pipe = client.pipeline()
             for lock in locks:
@@ -74,7 +74,7 @@ def test_renewed_keys_in_several_databases_move_there_and_back(stack, admin):
         admin().delete(*locks)
         RandomWrites(admin, 3, DATABASES).write(2000)
         outlast_short_expiries()
-        migrate(stack, "back", "--replace").ok().says("neither copied nor compared: cached scripts")
+        migrate(stack, "back", "--accept-loss").ok().says("neither copied nor compared: cached scripts")
         assert differences(read_everything([admin], DATABASES), read_everything([connect], DATABASES)) == {}
 
 
@@ -83,7 +83,7 @@ def test_a_key_that_the_stack_has_lost_since_the_copy_stops_the_cut_over(stack, 
         client.mset({"kept": 1, "lock": 1})
         admin().set("present", 1)
         migrate(stack, "plan", "--from", source.url).ok().says("--accept-loss gives them up")
-        migrate(stack, "run", "--from", source.url, "--replace").ok()
+        migrate(stack, "run", "--from", source.url, "--accept-loss").ok()
         admin().delete("kept")
         migrate(stack, "cut-over").failed(ExitCode.MISSED).says("does not hold what the source holds", "--again")
         assert client.set("written", 1)
@@ -103,7 +103,7 @@ def test_only_proven_replicas_are_changed(stack):
         redis.Redis(address, db=1).set("a", 1)
         for path in ("/0", "/1"):
             migrate(stack, "run", "--from", url + path, password="").failed(ExitCode.USAGE).says("moves all databases")
-        migrate(stack, "run", "--from", url, "--replace", password="").ok()
+        migrate(stack, "run", "--from", url, "--accept-loss", password="").ok()
         migrate(stack, "cut-over").ok().says(f"replica {address}:6382 was not reached")
         assert redis.Redis(address, 6382).set("a", 1)
         with pytest.raises(redis.exceptions.NoPermissionError):
@@ -114,7 +114,7 @@ def test_only_proven_replicas_are_changed(stack):
         record_as_restarted(stack)
         redis.Redis(address).flushall()
         redis.Redis(address).set("of a stranger", 1)
-        migrate(stack, "back", "--replace").failed(ExitCode.UNREACHABLE).says("another process", "Nothing was written")
+        migrate(stack, "back", "--accept-loss").failed(ExitCode.UNREACHABLE).says("another process", "Nothing was written")
         assert redis.Redis(address).incr("of a stranger") == 2
 
 
@@ -128,7 +128,7 @@ def test_a_source_that_has_failed_over_is_not_cut_over(stack):
     with container(f"{SERVER} --port 6380 --replicaof $(hostname -i) 6379 & {SERVER}") as address:
         url = f"redis://{address}"
         wait_until("the replica", lambda: "" if len(await_source(url, Login()).servers) == 2 else "none", 20)
-        migrate(stack, "run", "--from", url, "--replace", password="").ok()
+        migrate(stack, "run", "--from", url, "--accept-loss", password="").ok()
         redis.Redis(address).execute_command("FAILOVER", "TO", address, 6380)
         wait_until("the failover", lambda: "" if redis.Redis(address, 6380).role()[0] == b"master" else "a replica", 20)
         migrate(stack, "cut-over").failed(ExitCode.MISSED).says("copy everything again")
@@ -143,9 +143,9 @@ def test_a_service_must_prove_that_it_reports_changes(stack):
         url = source.url.replace("//", "//guest@")
         migrate(stack, "plan", "--from", url).failed(ExitCode.MISSED).says("notify-keyspace-events KA", "--stopped")
         client.config_set("notify-keyspace-events", "K$g")
-        migrate(stack, "run", "--from", url, "--replace").failed(ExitCode.MISSED).says("does not report all changes")
+        migrate(stack, "run", "--from", url, "--accept-loss").failed(ExitCode.MISSED).says("does not report all changes")
         client.config_set("notify-keyspace-events", "KA")
-        migrate(stack, "run", "--from", url, "--replace").ok()
+        migrate(stack, "run", "--from", url, "--accept-loss").ok()
         client.config_set("notify-keyspace-events", "")
         migrate(stack, "cut-over", "--stopped").failed(ExitCode.MISSED).says("does not report all changes")
         client.config_set("notify-keyspace-events", "KA")
@@ -165,7 +165,7 @@ def test_a_source_that_wants_a_client_certificate(stack, admin, tmp_path):
         await_source(url, Login(ca=ca.read_text(), certificate=own.read_text()))
         client = redis.Redis(address, ssl=True, ssl_ca_certs=str(ca), ssl_certfile=str(own))
         client.set("a", 1)
-        options = ("--from", url, "--ca", str(ca), "--replace")
+        options = ("--from", url, "--ca", str(ca), "--accept-loss")
         migrate(stack, "run", *options, password="").failed(ExitCode.UNREACHABLE).says("--cert")
         migrate(stack, "run", *options, "--cert", str(ca), password="").failed(ExitCode.INVALID)
         migrate(stack, "run", *options, "--cert", str(own), "--key", str(own), password="").ok()
@@ -189,7 +189,7 @@ def test_a_module_is_no_obstacle_until_it_has_keys(stack, admin, tmp_path):
         client.set("index", "plain")
         migrate(stack, "plan", "--from", url, password="").ok().says("notify-keyspace-events KA")
         client.config_set("notify-keyspace-events", "KA")
-        migrate(stack, "run", "--from", url, "--replace", password="").ok().says("reading its keys instead")
+        migrate(stack, "run", "--from", url, "--accept-loss", password="").ok().says("reading its keys instead")
         client.set("later", 1)
         migrate(stack, "cut-over").ok()
         assert admin().mget("index", "later") == [b"plain", b"1"]

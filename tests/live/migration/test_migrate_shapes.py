@@ -37,7 +37,7 @@ def move(stack: Stack, url: str, source: Connect, password: str, record_property
         record_property(FIGURE, f"{command}: {done['seconds']:.3f} s, {done['keys']:,} keys")
 
     with MovingLoad([source, lambda: plain_client(access)], "shapes") as load:
-        migrate(stack, "run", "--from", url, "--replace", password=password).ok()
+        migrate(stack, "run", "--from", url, "--accept-loss", password=password).ok()
         cut("cut-over")
         cut("back")
     assert load.problems(source()) == []
@@ -73,7 +73,7 @@ def test_a_managed_service_forbids_most_of_it(stack: Stack) -> None:
         origin.fill(20_000)
         url = f"redis://guest@127.0.0.1:{origin.port}"
         with MovingLoad([origin.client], "managed", rate=200, batch=20) as load:
-            migrate(stack, "run", "--from", url, "--replace", password=PASSWORD).ok().says("reading its keys")
+            migrate(stack, "run", "--from", url, "--accept-loss", password=PASSWORD).ok().says("reading its keys")
             migrate(stack, "cut-over", password=PASSWORD).failed().says("--stopped")
             migrate(stack, "cut-over", "--stopped", password=PASSWORD).failed().says("still write")
         migrate(stack, "cut-over", "--stopped", password=PASSWORD).ok()

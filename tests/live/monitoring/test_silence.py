@@ -42,7 +42,7 @@ def planned_operations(stack: Stack, topology: str) -> dict[str, Callable[[], An
         "rolling replacement": lambda: change(**{"limits.files": "19000"}),
         "backup": lambda: stack.script("backup", "create").ok(),
         "rotation": lambda: stack.script("rotate", "passwords", "--grace", "1s").ok(),
-        "restore": lambda: stack.script("restore", "--replace").ok(),
+        "restore": lambda: stack.script("restore", "--accept-loss").ok(),
     }
     if topology in SCALED:
         operations["switchover"] = lambda: stack.script("switchover").ok()

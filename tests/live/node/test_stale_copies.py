@@ -62,13 +62,13 @@ def test_sentinels_do_not_promote_a_stale_replica(create) -> None:
 def test_a_forced_promotion_tells_the_age_and_replay_brings_the_newer_copy_back(create, tmp_path) -> None:
     outages = create("sentinel")
     return_with_stale_replica(outages, "node-3", *outages.sentinels)
-    outages.stack.script("switchover", "--takeover").ok().says("node-3 (30 keys) has not been in sync", "last written at")
+    outages.stack.script("switchover", "--accept-loss").ok().says("node-3 (30 keys) has not been in sync", "last written at")
     outages.start(*outages.nodes)
     outages.settle()
     assert len(outages.unserved()) == 1000
     outages.stack.script("status").failed(10).says("node-1/", "node-2/", "kept merge")
     newest = max(folder for folder in outages.copy_kept_files(tmp_path) if folder.parent.name == "node-1")
-    outages.stack.script("replay", str(newest), "--replace").ok()
+    outages.stack.script("replay", str(newest), "--accept-loss").ok()
     assert outages.unserved() == set()
 
 
@@ -143,7 +143,7 @@ def test_a_cluster_promotes_a_stale_replica_only_for_a_person(create) -> None:
     outages.start(primary)
     with pytest.raises(CheckFailed, match=f"--accept-loss --to {stale}"):
         converge(outages.access)
-    outages.stack.script("switchover", "--takeover", "--to", stale).ok().says("last written at")
+    outages.stack.script("switchover", "--accept-loss", "--to", stale).ok().says("last written at")
     converge(outages.access)
     assert stale in outages.primaries()
 

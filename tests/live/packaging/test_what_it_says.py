@@ -103,26 +103,6 @@ def test_migrate_names_disabled_commands_and_more_memory_and_keeps_the_password(
     assert PASSWORD not in done.stdout + done.stderr
 
 
-@pytest.mark.parametrize(
-    ("command", "shown", "former"),
-    [
-        ("reshard", "--dry-run", "--plan"),
-        ("switchover", "--accept-loss", "--takeover"),
-        ("promote", "--accept-loss", "--force"),
-        ("restore", "--accept-loss", "--replace"),
-        ("restore", "--backup", "--from"),
-        ("migrate abandon", "--stack", "--to"),
-    ],
-)
-def test_help_shows_one_spelling_and_the_former_one_means_the_same(user, command, shown, former):
-    words = [COMMAND, *command.split()]
-    page = user.run(*words, "--help")
-    assert shown in page and not re.search(rf"{former}(?![\w-])", page)
-    rest = ["nowhere"] if shown == "--stack" else [*(["latest"] if shown == "--backup" else []), "--stack", "nowhere"]
-    new, old = (user.attempt(*words, spelling, *rest) for spelling in (shown, former))
-    assert (old.returncode, old.stderr) == (new.returncode, new.stderr) and "nowhere" in new.stderr
-
-
 def test_help_tells_similar_commands_apart(user):
     assert "--yes" in user.run(COMMAND, "up", "--help")
     for group in (("check", "verify", "drift", "doctor"), ("repair", "recover")):

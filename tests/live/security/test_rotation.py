@@ -204,7 +204,7 @@ def test_a_backup_and_a_node_from_before_a_rotation_work_after_it(stack: Stack) 
         stack.script("rotate", what).ok()
     stack.container("node-2").restart()
     stack.wait_healthy(stack.access(), UP_SECONDS)
-    stack.script("restore", "--replace").ok()
+    stack.script("restore", "--accept-loss").ok()
     assert lost(stack.access(), ledger) == []
 
 

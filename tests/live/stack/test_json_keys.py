@@ -29,12 +29,12 @@ SPECS = {
 COMMANDS = {
     "replication": (
         "backup create", "backup list", "backup show latest", "backup verify latest", "backup check", "backup prune --dry-run",
-        "backup rehearse latest", "archive ranges", "archive restore --at {second} --replace", "restore --replace",
+        "backup rehearse latest", "archive ranges", "restore --at {second} --accept-loss", "restore --accept-loss",
         "restore --abandon", "switchover", "rotate passwords --grace 0s",
     ),
     "cluster": (
         "digest", "drift", "verify", "benchmark --rounds 3 --seconds 0.5 --keys 100", "metrics-config --output {folder}/metrics",
-        "reshard --plan --weights 1=1.01", "reshard --weights 1=1.01", "repair --dry-run", "repair",
+        "reshard --dry-run --weights 1=1.01", "reshard --weights 1=1.01", "repair --dry-run", "repair",
         "drill run crash-restart --no-up --report {folder}/report",
     ),
 }  # fmt: skip

@@ -35,7 +35,10 @@ RELEASES = {
     "0.8": "a1bdad98",
     "0.9": "a450960a",
 }
-"""`0.5+` is 0.5.0 with the fixes that were published before 0.6.0."""
+"""`0.5+` is 0.5.0 with the fixes that were published before 0.6.0.
+
+The commits 97c648f5 (0.6.0), e95f4577 (0.7.0) and cc8bbd79 (0.8.0) differ from those above only in their documentation.
+"""
 ARCHIVED = {"backup": {"point_in_time": True}, "memory": {"maxmemory": "256mb"}}
 PROGRAM = f"""
 import pulumi
@@ -226,9 +229,9 @@ def assert_upgrade_keeps_everything(
     after = objects(access.inventory.stack)
     assert {name: after.get(name) for name in before} == before
     assert [len(lost(access, keys)) for keys in (in_backup, in_archive, latest)] == [0, 0, 0]
-    new("restore", "--at", str(second), "--replace")
+    new("restore", "--at", str(second), "--accept-loss")
     assert [len(lost(access, keys)) for keys in (in_backup, in_archive, latest)] == [0, 0, 200]
-    new("restore", "--from", backup, "--replace")
+    new("restore", "--backup", backup, "--accept-loss")
     assert [len(lost(access, keys)) for keys in (in_backup, in_archive, latest)] == [0, 200, 200]
 
 

@@ -137,7 +137,7 @@ def test_a_site_that_returns_after_a_forced_promotion_is_fenced_and_keeps_its_ex
     sites.standby.script("promote").failed(ExitCode.UNREACHABLE).says("--accept-loss")
     (state,) = sites.source.folder.glob(f"state/.pulumi/stacks/*/{sites.source.name}.json")
     away = state.rename(sites.source.folder / "lost.json")
-    assert promote(sites.standby, "--force")["last_heard_at"]
+    assert promote(sites.standby, "--accept-loss")["last_heard_at"]
     away.rename(state)
     after = fill(sites.standby.access(), "after", 100)
 
@@ -159,7 +159,7 @@ def test_a_site_that_returns_after_a_forced_promotion_is_fenced_and_keeps_its_ex
 
 
 def test_up_makes_a_replaced_site_the_standby(sites):
-    promote(sites.standby, "--force")
+    promote(sites.standby, "--accept-loss")
     ledger = fill(sites.standby.access(), "replaced", 100)
     sites.source.script("up").ok().says("keeps its data aside and follows it")
     assert missing_at(sites.source, ledger) == []
@@ -195,7 +195,7 @@ def test_a_source_whose_volume_was_rolled_back_is_refused_although_it_has_every_
     subprocess.run(["cp", "-a", snapshot, volume], check=True)
     sites.docker(sites.standby, "start", "node-1")
     wait_for_status(sites.source, "the other site came back with older")
-    promote(sites.source, "--force")
+    promote(sites.source, "--accept-loss")
     promote(sites.source)
     assert ask(access, "node-1", "GET", "balance") == "new"
 
@@ -210,7 +210,7 @@ def test_an_interrupted_promotion_is_finished_and_up_keeps_the_swapped_roles(sit
     sites.docker(sites.source, "restart", "node-1")
     for stack in (sites.source, sites.standby):
         stack.script("up", "--set", "parameters.hz=20").ok()
-    sites.source.script("switchover", "--takeover").failed(ExitCode.USAGE).says("is a standby")
+    sites.source.script("switchover", "--accept-loss").failed(ExitCode.USAGE).says("is a standby")
     address, password = source.inventory.endpoints[0].reach("read"), source.credentials.password("app")
     with open_client(address, "app", password, ca=source.inventory.ca, decode_responses=True) as client:
         assert missing_in(client, ledger) == []
@@ -248,7 +248,7 @@ def empty_the_site_that_takes_writes(sites):
 
 def test_a_source_that_returns_empty_does_not_empty_the_standby(sites):
     ledger = empty_the_site_that_takes_writes(sites)
-    promote(sites.source, "--force")
+    promote(sites.source, "--accept-loss")
     promote(sites.source)
     assert missing_at(sites.standby, ledger) == []
 
@@ -274,7 +274,7 @@ def test_the_link_opens_again_after_a_rotation(sites, where, what):
 def test_the_standby_makes_backups_verifies_and_reports_its_lag(sites):
     assert_follows(sites, "backup")
     sites.standby.script("backup", "create").ok()
-    sites.standby.script("restore", "--from", "latest", "--replace").failed(ExitCode.USAGE).says("is a standby")
+    sites.standby.script("restore", "--backup", "latest", "--accept-loss").failed(ExitCode.USAGE).says("is a standby")
     sites.script_at_standby("verify").ok()
     access, roles = sites.standby.access(), Roles()
     node = access.inventory.node("node-1")
@@ -289,7 +289,7 @@ def test_the_standby_grows_is_promoted_and_shrinks(sites):
     sites.standby.script("up").ok()
     sites.standby.script("connection", "--url").ok()
     sites.docker(sites.standby, "kill", "node-1")
-    assert promote(sites.standby, "--force")["primary"] == "node-2"
+    assert promote(sites.standby, "--accept-loss")["primary"] == "node-2"
     sites.standby.script("up").ok().says("node-1 missed the promotion")
     promote(sites.standby)
     promote(sites.source)

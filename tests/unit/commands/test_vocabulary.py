@@ -8,8 +8,6 @@ from functools import cache
 import pytest
 
 from tests.advice_reader import commands_in
-from toolchain.manual.commands import sections
-from topologies.commands._vocabulary import FORMER_SPELLINGS
 from topologies.commands.main import COMMANDS, load
 from topologies.paths import PACKAGE, PROJECT_FOLDER
 
@@ -17,9 +15,10 @@ OWN_MEANINGS = {
     "--from": {"init", "migrate plan", "migrate run"},  # the source
     "--to": {"switchover"},  # a node
     "--replace": {"backup import-key"},  # keeps what it replaces, so nothing is lost
+    "--force": set(),
+    "--plan": set(),
 }
-"""Where a former spelling is the only name of another idea."""
-FORMER = {spelling for spellings in FORMER_SPELLINGS.values() for spelling in spellings}
+"""The commands that may have a word which could also stand for --backup, --into, --accept-loss or --dry-run."""
 
 
 @cache
@@ -34,12 +33,7 @@ def command_tree():
 
 def shown_options(command):
     options = (option for option in command.params if option.param_type_name == "option")
-    spellings = (
-        spelling
-        for option in options
-        for spelling in (*option.opts, *option.secondary_opts)
-        if spelling not in FORMER_SPELLINGS.get(option.opts[0], ())
-    )
+    spellings = (spelling for option in options for spelling in (*option.opts, *option.secondary_opts))
     return {*spellings, "--help"}
 
 
@@ -68,21 +62,16 @@ def messages_of(path):
             yield node.value
 
 
-def test_a_former_spelling_has_one_meaning_left():
-    found = {spelling: set() for spelling in FORMER}
-    for name, command in command_tree().items():
-        for spelling in FORMER & shown_options(command):
-            found[spelling].add(name)
-    assert {spelling: names for spelling, names in found.items() if names} == OWN_MEANINGS
+@pytest.mark.parametrize("spelling", OWN_MEANINGS)
+def test_an_ambiguous_word_has_one_meaning(spelling):
+    assert {name for name, command in command_tree().items() if spelling in shown_options(command)} == OWN_MEANINGS[spelling]
 
 
-def test_no_help_page_shows_a_former_spelling():
-    shown = set()
+def test_no_option_has_a_second_long_name_and_no_command_is_hidden():
     for name, command in command_tree().items():
-        page = next(sections(command, tuple(name.split())))
-        allowed = {spelling for spelling, names in OWN_MEANINGS.items() if any(own.startswith(name) for own in names)}
-        shown |= {(name, spelling) for spelling in FORMER - allowed if re.search(rf"{spelling}(?![\w-])", page)}
-    assert shown == set()
+        assert not command.hidden, name
+        for option in command.params:
+            assert len([word for word in option.opts if word.startswith("--")]) <= 1, (name, option.opts)
 
 
 def test_every_command_in_a_message_exists_as_it_is_spelled():

@@ -3,7 +3,7 @@ import json
 from tests.explore.history import Advice
 from tests.explore.terminal import read_advice
 
-UP, FORCE = "redis-topologies up --stack shop", "redis-topologies promote --stack shop --force"
+UP, FORCE = "redis-topologies up --stack shop", "redis-topologies promote --stack shop --accept-loss"
 
 
 def test_advice_in_json_is_taken_as_it_is() -> None:

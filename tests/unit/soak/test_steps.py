@@ -37,7 +37,7 @@ def test_every_step_is_possible_in_the_state_before_it(topology: str) -> None:
         match step:
             case ("drill", "run", name, *_):
                 assert find(name).misfit(state.inventory) is None
-            case ("restore", "--from", number, *_):
+            case ("restore", "--backup", number, *_):
                 assert 1 <= int(number) <= state.backups
             case ("set", *_):
                 assert allows(state, fields_of(step))
@@ -61,7 +61,7 @@ def test_objectives_for_clients_that_wait_do_not_count_for_the_soak() -> None:
     assert may_lose_writes(("drill", "run", "split-replicas"), inventory)
     assert not may_lose_writes(("drill", "run", "switchover"), inventory)
     assert not may_lose_writes(("set", "replicas=1"), inventory)
-    assert may_lose_writes(("restore", "--from", "1"), inventory)
+    assert may_lose_writes(("restore", "--backup", "1"), inventory)
 
 
 def test_what_changes_nothing_or_is_refused_is_no_step() -> None:
@@ -85,6 +85,6 @@ def test_a_file_of_steps_knows_its_stack() -> None:
 
 
 def test_a_restore_needs_its_backup() -> None:
-    assert read_script("backup create\nbackup create\nrestore --from 2 --replace").steps
-    with pytest.raises(InvalidInput, match=r"step 2, `restore --from 2 --replace`, needs backup 2"):
-        read_script("backup create\nrestore --from 2 --replace")
+    assert read_script("backup create\nbackup create\nrestore --backup 2 --accept-loss").steps
+    with pytest.raises(InvalidInput, match=r"step 2, `restore --backup 2 --accept-loss`, needs backup 2"):
+        read_script("backup create\nrestore --backup 2 --accept-loss")
