@@ -169,7 +169,9 @@ COMMANDS = {
         {"spec": ("hosts",), "timing": ("in-outage",), "wait": ("on", "long")},
     ),
     "promote": Command(("promote --stack {other}",), "the promoted site has a primary", _has_primary, WITH_STANDBY),
-    "force-promote": Command(("promote --stack {other} --accept-loss",), "the promoted site has a primary", _has_primary, WITH_STANDBY),
+    "force-promote": Command(
+        ("promote --stack {other} --accept-loss",), "the promoted site has a primary", _has_primary, WITH_STANDBY
+    ),
 }  # fmt: skip
 STOP_WRITES = (
     "turn-on-tls", "down-and-up", "rotate", "restore", "restore-second", "replay", "migrate-and-back", "promote", "force-promote",

@@ -1,6 +1,6 @@
 """Which step comes next: a seeded choice among those that are possible in the present state. Pure.
 
-A step is a command as a user types it, without --stack: `drill run crash-primary --seed 12`, `set shards=4`, `restore --backup 2`.
+A step is a command as users type it, without --stack: `drill run crash-primary --seed 12`, `set shards=4`, `restore --backup 2`.
 `set` stands for `pulumi config set` and `pulumi up`; --backup counts the backups of the run.
 """
 
