@@ -6,7 +6,7 @@ import secrets
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Literal, cast
+from typing import Any, Literal, cast
 from urllib.parse import unquote, urlsplit
 
 from redis import Redis, RedisCluster
@@ -26,12 +26,17 @@ from topologies.stack.connection_variables import url_of
 from topologies.stack.find_project import ProjectOptions, find_project
 from topologies.stack.stack import Stack
 from topologies.util.interruption import termination_as_interrupt
-
-if TYPE_CHECKING:
-    from topologies.drills.external.address import Address
-    from topologies.drills.external.external_redis import ExternalRedis
-    from topologies.drills.script.active_faults import ActiveFaults
-    from topologies.migration.source_login import LoginFiles
+lazy from topologies.docker.engine.engine_affinity import on_its_engine
+lazy from topologies.drills import run_drills, runner
+lazy from topologies.drills.drill_file import drill_named
+lazy from topologies.drills.external.address import Address
+lazy from topologies.drills.external.external_redis import ExternalRedis
+lazy from topologies.drills.script.active_faults import ActiveFaults
+lazy from topologies.drills.script.stack_script import reserved_for_script, script_on_stack
+lazy from topologies.drills.user_command import UserCommand, connection_now
+lazy from topologies.drills.workloads.registry import choose_workloads
+lazy from topologies.migration.source import SourceAddress
+lazy from topologies.migration.source_login import SENTINEL_PASSWORD, SENTINEL_USER, LoginFiles, read_login
 
 __all__ = ["DeployedStack", "DrillReport", "ScriptedDrill", "open_redis", "open_stack"]
 
@@ -92,12 +97,6 @@ class DeployedStack(FaultMethods):
         then raise KeyboardInterrupt. `progress` gets a line for each step.
         """
         # These are slow to import, and many scripts only need a client.
-        from topologies.docker.engine.engine_affinity import on_its_engine  # noqa: PLC0415
-        from topologies.drills import run_drills, runner  # noqa: PLC0415
-        from topologies.drills.drill_file import drill_named  # noqa: PLC0415
-        from topologies.drills.user_command import UserCommand, connection_now  # noqa: PLC0415
-        from topologies.drills.workloads.registry import choose_workloads  # noqa: PLC0415
-
         if repeat < 1 or clients < 1 or rate < 0:
             raise UsageError(f"{repeat=}, {clients=}, {rate=}: repeat and clients must be at least 1, and rate at least 0")
         if mode not in ("plain", "wait", "waitaof"):
@@ -127,13 +126,11 @@ class DeployedStack(FaultMethods):
         return report_of(journal, request.directory)
 
     def primary(self, key: str | bytes | None = None) -> str:
-        from topologies.drills.script.active_faults import ActiveFaults  # noqa: PLC0415 - slow
-
         faults = self._script_faults or ActiveFaults(self._stack.access())
         return faults.choose("primary", key)[0].name
 
     @property
-    def _faults(self) -> "ActiveFaults":
+    def _faults(self) -> ActiveFaults:
         if self._script_faults is None:
             raise UsageError(
                 f"nothing would heal a fault of stack {self.name} if this program ended; "
@@ -143,10 +140,6 @@ class DeployedStack(FaultMethods):
 
     @contextmanager
     def _run_script(self, request: ScriptRequest) -> Iterator[ScriptedDrill]:
-        from topologies.docker.engine.engine_affinity import on_its_engine  # noqa: PLC0415 - these are slow
-        from topologies.drills.script.active_faults import ActiveFaults  # noqa: PLC0415
-        from topologies.drills.script.stack_script import reserved_for_script, script_on_stack  # noqa: PLC0415
-
         use_docker_context()
         with reserved_for_script(on_its_engine(self._stack).access(), request.name):
             access = self._stack.access()  # the previous holder of the lock may have changed the stack
@@ -178,16 +171,13 @@ def open_redis(
     cert: str | Path | None = None,
     key: str | Path | None = None,
     check_hostname: bool = True,
-) -> "ExternalRedis":
+) -> ExternalRedis:
     """Name any Redis for a drill, as `drill against` does: `redis://USER@HOST:PORT`, or `rediss://` for TLS.
 
     The password may also be in the URL or in REDIS_SOURCE_PASSWORD, and the login of sentinels in REDIS_SENTINEL_USER and
     REDIS_SENTINEL_PASSWORD. `ca`, `cert` and `key` are PEM files. With `check_hostname=False`, any certificate of your own `ca`
     is accepted. Nothing connects before the drill begins.
     """
-    from topologies.drills.external.external_redis import ExternalRedis  # noqa: PLC0415 - these are slow
-    from topologies.migration.source_login import LoginFiles  # noqa: PLC0415
-
     parts = urlsplit(url if "://" in url else f"redis://{url}")
     if parts.password is not None:
         password = password or unquote(parts.password)
@@ -197,12 +187,8 @@ def open_redis(
     return ExternalRedis(read_address(url, files, password))
 
 
-def read_address(url: str, files: "LoginFiles", password: str | None = None) -> "Address":
+def read_address(url: str, files: LoginFiles, password: str | None = None) -> Address:
     """Read an address and its login as `migrate --from` does. Raises UsageError or InvalidInput."""
-    from topologies.drills.external.address import Address  # noqa: PLC0415 - these are slow
-    from topologies.migration.source import SourceAddress  # noqa: PLC0415
-    from topologies.migration.source_login import SENTINEL_PASSWORD, SENTINEL_USER, read_login  # noqa: PLC0415
-
     named = SourceAddress.parse(url)
     login = read_login(named, files)
     if files.authority and not named.is_encrypted:

@@ -26,4 +26,4 @@ def own_state_folder(monkeypatch, tmp_path):
 @pytest.fixture(autouse=True)
 def no_announcements(monkeypatch):
     """An update of a cluster on several hosts would subscribe on its nodes until the process ends."""
-    monkeypatch.setattr("topologies.provision.resources.spreaders.announce_update", lambda _outputs: None)
+    monkeypatch.setattr("topologies.provision.resources.topology.announce_update", lambda _outputs: None)

@@ -6,7 +6,7 @@ import pickle
 import pytest
 
 from tests.unit.commands.test_vocabulary import flaws_of
-from topologies.commands import _chosen_stack, _command
+from topologies.commands import _command
 from topologies.commands._command import JSON_ERRORS, JsonOption, StackOption, exit_code
 from topologies.errors import CheckFailed, InvalidInput
 from topologies.remedies import PROGRAM, Advice, Blank, Remedy, advised, as_json, by_hand
@@ -83,7 +83,7 @@ def test_the_advice_of_a_refusal_finds_the_stack_as_the_refused_command_did(advi
         raise CheckFailed(f"{stack} refuses", advice)
 
     monkeypatch.setattr(_command, "project_of", lambda *_: None)
-    monkeypatch.setattr(_chosen_stack, "chosen_stack", lambda _, name: name)
+    monkeypatch.setattr(_command, "chosen_stack", lambda _, name: name)
     assert exit_code(refuse, ["--stack", "shop", "--project", "app", "--json"]) == 10
     text, data = capfd.readouterr().err.splitlines()
     assert text == f"shop refuses; run `{command}`"

@@ -22,6 +22,9 @@ from topologies.servers.hidden_keys import count_all_keys
 from topologies.servers.node_connections import Fleet
 from topologies.spec.checks.standby import can_be_site
 from topologies.stack.inventory import Access
+lazy from topologies.backup.agent.notes import look_at_backups
+lazy from topologies.monitoring.stack_facts import add_monitoring
+lazy from topologies.operations.standby.other_site import add_other_site
 
 
 def gather_site_facts(fleet: Fleet, access: Access, observation: Observation) -> Facts:
@@ -29,8 +32,6 @@ def gather_site_facts(fleet: Fleet, access: Access, observation: Observation) ->
     facts = _with_slot_keys(access, gather_node_facts(fleet, access, observation))
     if not can_be_site(access.inventory.declared):
         return facts
-    from topologies.operations.standby.other_site import add_other_site  # noqa: PLC0415 - slow, and not every stack needs it
-
     return add_other_site(facts, access)
 
 
@@ -73,13 +74,9 @@ def gather_all_facts(fleet: Fleet, access: Access, observation: Observation) -> 
     facts = replace(facts, abandoned_drills=drills.result().abandoned, notes=(*facts.notes, *drills.result().notes))
     # These imports are slow, and not every stack needs them.
     if declared.backup.needs_agent or has_backup_home(inventory.stack):
-        from topologies.backup.agent.notes import look_at_backups  # noqa: PLC0415
-
         backups = look_at_backups(inventory)
         facts = replace(facts, backups=backups.problems, backup_summary=backups.summary, notes=(*facts.notes, *backups.hints))
     if declared.monitoring is not None:
-        from topologies.monitoring.stack_facts import add_monitoring  # noqa: PLC0415
-
         facts = add_monitoring(facts)
     return facts
 

@@ -34,6 +34,7 @@ from topologies.stack.program_project import ProgramProject
 from topologies.stack.program_state import SAVE
 from topologies.stack.spec_project import SpecProject
 from topologies.stack.stack import Stack
+lazy from topologies.commands._chosen_stack import chosen_stack
 
 DEBUG = "REDIS_TOPOLOGIES_DEBUG"
 """Environment variable: 1 shows the traceback of every error."""
@@ -55,8 +56,6 @@ def project_of(context: typer.Context, stack: str | None) -> SpecProject | Progr
 
 def stack_of(context: typer.Context, name: str | None) -> Stack:
     """Resolve --stack, given before or after the subcommand. Raises UsageError if it is omitted and there are several."""
-    from topologies.commands._chosen_stack import chosen_stack  # noqa: PLC0415 - slow, and --help needs no Docker
-
     name = context.obj if name is None else name
     _named_stacks.append(name)
     return chosen_stack(project_of(context, name), name)
@@ -166,7 +165,7 @@ def exit_code(
         # The reader of the pipe has ended. Python must not write to it any more, not even when it closes its files.
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         return ExitCode.INTERRUPTED
-    except (KeyboardInterrupt, typer.Abort):
+    except (KeyboardInterrupt, typer.Abort):  # fmt: skip
         return report("interrupted", ExitCode.INTERRUPTED)
     except Exception as error:
         log.exception("unexpected error")

@@ -5,22 +5,20 @@ import io
 import json
 import os
 import sys
-from typing import TYPE_CHECKING, Any
+from typing import Any
+
+lazy from rich.console import Console
 
 from topologies.commands._escapes import escaped
-
-if TYPE_CHECKING:
-    from rich.console import Console
+lazy from topologies.commands._console import PlainConsole
 
 WIDTH_WITHOUT_TERMINAL = 120
 _ASCII = {"…": "...", "─": "-", "▶": ">", "·": "*", "●": "*", "○": "o", "◇": "+", "├": "+", "└": "+", "×": "x", "±": "+-"}
 _ASCII_FALLBACK = "topologies.ascii"
 
 
-def make_console(*, stderr: bool = False) -> "Console":
+def make_console(*, stderr: bool = False) -> Console:
     """A console that prints text as it is, and with wide lines for a pipe."""
-    from topologies.commands._console import PlainConsole  # noqa: PLC0415 - slow, and `up` prints plain lines
-
     console = PlainConsole(stderr=stderr, highlight=False, markup=False, emoji=False, soft_wrap=stderr)
     if not console.is_terminal and "COLUMNS" not in os.environ:
         console.width = WIDTH_WITHOUT_TERMINAL

@@ -7,6 +7,8 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict, replace
 from datetime import UTC, datetime
 
+lazy from rich.live import Live
+
 from topologies.checks.examination import gather_all_facts
 from topologies.commands._command import make_console, print_json
 from topologies.commands._log import is_verbose
@@ -24,6 +26,9 @@ from topologies.stack.inventory import Access, Inventory
 from topologies.stack.pending_edits import edit_notes
 from topologies.stack.spec_project import SpecStack
 from topologies.stack.stack import Stack
+lazy from topologies.commands._status import data, exit_code_of, view
+lazy from topologies.docker.state.state_guard import require_current_state
+lazy from topologies.provision.lifecycle.old_copies import returned_hosts
 
 
 def show_status(stack: Stack, as_json: bool, watch: bool, interval: float) -> ExitCode:
@@ -38,14 +43,10 @@ def show_status(stack: Stack, as_json: bool, watch: bool, interval: float) -> Ex
         returned = pool.submit(_returned_hosts, stack, inventory)
         gathering = pool.submit(gather_all_facts, fleet, access, observation)
         # These two need only CPU time, so they fill the wait for Docker.
-        from topologies.commands._status import data, exit_code_of, view  # noqa: PLC0415
-
         edits = edit_notes(stack)
         facts = gathering.result()
         judged = diagnose(replace(facts, notes=(*facts.notes, *returned.result())))
         if judged.causes:
-            from topologies.docker.state.state_guard import require_current_state  # noqa: PLC0415 - a healthy stack does not need it
-
             require_current_state(stack)  # an older state would be the real cause
         hints = of_hosts.result() + edits + _hints(stack, fleet, inventory)
         if watch:
@@ -73,17 +74,11 @@ def _hints(stack: Stack, fleet: Fleet, inventory: Inventory) -> tuple[str, ...]:
 def _returned_hosts(stack: Stack, inventory: Inventory) -> tuple[Message, ...]:
     if not any(host.drained for host in inventory.declared.hosts.values()):
         return ()
-    from topologies.provision.lifecycle.old_copies import returned_hosts  # noqa: PLC0415 - slow, and not every stack needs it
-
     return tuple(returned_hosts(stack, inventory))
 
 
 def _watch(fleet: Fleet, access: Access, hints: tuple[str, ...], as_json: bool, interval: float) -> None:
     """Refresh the output until Ctrl-C."""
-    from rich.live import Live  # noqa: PLC0415 - slow, and few runs watch
-
-    from topologies.commands._status import data, view  # noqa: PLC0415
-
     inventory = access.inventory
 
     def repeat(show: Callable[[Facts], None]) -> None:

@@ -6,7 +6,7 @@ import subprocess
 from contextlib import closing, suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import Annotated, Any
 
 import typer
 
@@ -25,9 +25,8 @@ from topologies.testing.specs import TOPOLOGIES
 from topologies.testing.start import remove_abandoned_sandboxes, sandbox
 from topologies.throwaway.empty import empty_sandbox
 from topologies.throwaway.isolation import without_connection
-
-if TYPE_CHECKING:
-    from topologies.testing.running import Sandbox
+lazy from topologies.drills.first_use import FirstUse
+lazy from topologies.testing.running import Sandbox
 
 WITHOUT_TARGET = ("switchover", "reshard")
 NETWORK_FAULTS = ("isolate", "slow-link")
@@ -87,8 +86,6 @@ def main(
         if chosen:
             _prepare(chosen, stack)
         _say(f"{stack.name} is ready: {stack.topology}")
-        from topologies.drills.first_use import FirstUse  # noqa: PLC0415 - loads the Redis client
-
         first_use = FirstUse(stack.access) if fault and after is None else None
         process = _start(command, without_connection(os.environ) | stack.env)
         if process is None:
@@ -147,7 +144,7 @@ def _read_fault(word: str) -> _Fault:
     raise UsageError(f"there is no fault {word!r}; use {FAULT_WORDS}")
 
 
-def _prepare(fault: _Fault, stack: "Sandbox") -> None:
+def _prepare(fault: _Fault, stack: Sandbox) -> None:
     if fault.name == "reshard" and stack.topology != "cluster":
         raise UsageError(f"reshard is for a cluster, and this is {stack.topology}")
     if (fault.name == "switchover" or fault.target == "replica") and not stack.access.inventory.replicas:
@@ -157,7 +154,7 @@ def _prepare(fault: _Fault, stack: "Sandbox") -> None:
             provide_image(client, CLIENT_IMAGE)
 
 
-def _break(stack: "Sandbox", fault: _Fault, after: float, process: subprocess.Popen[bytes]) -> bool:
+def _break(stack: Sandbox, fault: _Fault, after: float, process: subprocess.Popen[bytes]) -> bool:
     """Inject the fault and heal it. Returns whether the command was running when it came."""
     if _has_ended(process, after):
         return False

@@ -13,6 +13,7 @@ import typer
 from topologies.commands._command import JsonOption, StackOption
 from topologies.errors import ExitCode
 from topologies.stack.spec_project import SpecStack
+lazy from topologies.commands._status_run import show_status
 
 
 def main(
@@ -24,7 +25,6 @@ def main(
     """Show role, shard, slots, lag, memory, keys, persistence and health of every node, and a verdict."""
     with stack.home.deriving_key() if isinstance(stack, SpecStack) else nullcontext():
         _import_redis_without_telemetry()
-        from topologies.commands._status_run import show_status  # noqa: PLC0415 - slow, so it loads while the key is derived
     return show_status(stack, as_json, watch, interval)
 
 

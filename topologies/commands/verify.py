@@ -25,6 +25,8 @@ from topologies.health.observing.observation import observe_stack
 from topologies.stack.inventory import Access
 from topologies.stack.stack import Stack
 from topologies.util.plural import plural
+lazy from topologies.commands import drill
+lazy from topologies.commands._verify_file import report_name, verify_file
 
 MAX_FAILURES_SHOWN = 40
 VERDICTS = {ExitCode.OK: "as declared", ExitCode.MISSED: "NOT as declared", ExitCode.UNKNOWN: "unknown"}
@@ -122,9 +124,6 @@ def _verify_stack(stack: Stack, report: Path | None, as_json: bool) -> ExitCode:
 
 def _verify_file(file: Path, overrides: dict[str, str], drills: list[str], report: Path | None, as_json: bool) -> ExitCode:
     # These are slow to import, and a running stack needs none of them.
-    from topologies.commands import drill  # noqa: PLC0415
-    from topologies.commands._verify_file import report_name, verify_file  # noqa: PLC0415
-
     name = report_name(file)
     folder = report or drill.REPORTS / name
     result = verify_file(file, overrides, drills, folder)

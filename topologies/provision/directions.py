@@ -7,6 +7,7 @@ from urllib.parse import quote
 from topologies.docker.network.direct_addresses import address_warning, fastest_connection
 from topologies.stack.connection_variables import url_of
 from topologies.stack.inventory import Inventory
+lazy from topologies.monitoring.shared_container import page_directions
 
 NEXT_COMMANDS = {"with password": "connection --url", "open a client": "cli", "see the nodes": "status", "check it": "verify"}
 
@@ -16,8 +17,6 @@ def directions(inventory: Inventory, connection: Mapping[str, Any]) -> str:
     connection = fastest_connection(connection, inventory)
     rows = {"address": url_of(connection, "host").replace(f":{quote(connection['password'], safe='')}@", ":***@")}
     if inventory.declared.monitoring is not None:
-        from topologies.monitoring.shared_container import page_directions  # noqa: PLC0415 - slow, and few stacks need it
-
         rows["live page"] = page_directions()
     for purpose, command in NEXT_COMMANDS.items():
         rows[purpose] = f"redis-topologies {command} --stack {stack}"

@@ -20,6 +20,7 @@ from topologies.stack.lock import Locks
 from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.stack.stack_config import PROJECT
 from topologies.stack.state_resources import SPREADER, resources_in
+lazy from topologies.servers.announcements import announced_operation
 
 Changes = Mapping[str, str | None]
 """Overrides of a spec by the paths of their fields, as YAML. None removes an override."""
@@ -32,11 +33,11 @@ class Project(ABC):
     """Where relative paths of its specs begin, and where reports go."""
 
     @abstractmethod
-    def stack(self, name: str | None) -> "Stack":
+    def stack(self, name: str | None) -> Stack:
         """The stack that `--stack` names; without a name, the only one. Raises UsageError."""
 
     @abstractmethod
-    def stacks(self) -> Sequence["Stack"]:
+    def stacks(self) -> Sequence[Stack]:
         """The stacks that have been brought up, sorted by name."""
 
     @abstractmethod
@@ -107,8 +108,6 @@ class Stack(ABC):
         """Keep the stack's spreaders from moving primaries. A stack that is not up has none that could."""
         with suppress(Unreachable):
             if self._may_have_spreaders():
-                from topologies.servers.announcements import announced_operation  # noqa: PLC0415 - slow, and few stacks need it
-
                 return announced_operation(self.access())
         return nullcontext()
 
@@ -116,12 +115,12 @@ class Stack(ABC):
         """A quick look that decrypts nothing."""
         return any(SPREADER in resource.get("urn", "") for resource in resources_in(self.home.export()))
 
-    def access(self) -> "DeployedAccess":
+    def access(self) -> DeployedAccess:
         """Its inventory and credentials. Raises Unreachable when it is not up."""
         found = parse_access(dict(self.outputs()), self.name)
         return DeployedAccess(inventory=found.inventory, credentials=found.credentials, origin=self)
 
-    def reread(self) -> "DeployedAccess":
+    def reread(self) -> DeployedAccess:
         """Read the access again, after another process has changed the stack."""
         self.home.forget()
         return self.access()

@@ -4,7 +4,7 @@ import logging
 from contextlib import AbstractContextManager
 from functools import cached_property
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 from urllib.parse import urlencode
 
 from redis import Redis, RedisCluster
@@ -25,9 +25,8 @@ from topologies.stack.inventory import Access
 from topologies.testing.server_state import Settings, release_clients, settings_of
 from topologies.throwaway.ready import flush
 from topologies.throwaway.stack import ThrowawayStack
-
-if TYPE_CHECKING:
-    from topologies.drills.script.active_faults import ActiveFaults
+lazy from topologies.drills.script.active_faults import ActiveFaults
+lazy from topologies.drills.script.stack_script import script_on_stack
 
 log = logging.getLogger(__name__)
 
@@ -96,12 +95,8 @@ class Sandbox(FaultMethods):
             flush(fleet, observe_fleet(fleet, self.access.inventory), ("FUNCTION", "FLUSH"), ("SCRIPT", "FLUSH"))
 
     @cached_property
-    def _faults(self) -> "ActiveFaults":
-        from topologies.drills.script.active_faults import ActiveFaults  # noqa: PLC0415 - slow, and many tests have no fault
-
+    def _faults(self) -> ActiveFaults:
         return ActiveFaults(self.access)
 
     def _run_script(self, request: ScriptRequest) -> AbstractContextManager[ScriptedDrill]:
-        from topologies.drills.script.stack_script import script_on_stack  # noqa: PLC0415 - slow
-
         return script_on_stack(self.access, self._faults, request)

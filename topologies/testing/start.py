@@ -6,7 +6,7 @@ import tempfile
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING, Unpack
+from typing import Unpack
 
 from topologies.docker.engine.docker_client import docker_client
 from topologies.docker.engine.late_start import wait_for_engine_service
@@ -17,9 +17,7 @@ from topologies.testing.specs import SpecSource, is_file, sandbox_spec
 from topologies.throwaway.empty import folder_of
 from topologies.throwaway.removal import abandoned_sandboxes, remove_sandbox
 from topologies.throwaway.stack import throwaway_stack
-
-if TYPE_CHECKING:
-    from topologies.testing.running import Sandbox
+lazy from topologies.testing.running import Sandbox
 
 log = logging.getLogger(__name__)
 
@@ -29,7 +27,7 @@ class DockerUnavailable(Unreachable):
 
 
 @contextmanager
-def sandbox(spec: SpecSource = None, /, **fields: Unpack[SandboxFields]) -> Iterator["Sandbox"]:
+def sandbox(spec: SpecSource = None, /, **fields: Unpack[SandboxFields]) -> Iterator[Sandbox]:
     """Start a stack that is ready for writes and faults, and remove it when the `with` block ends.
 
     `spec` is a spec file, which is made small and fast, or the name of a topology. `fields` are fields of a spec, and win over
@@ -42,8 +40,6 @@ def sandbox(spec: SpecSource = None, /, **fields: Unpack[SandboxFields]) -> Iter
     data = sandbox_spec(source, fields)
     remove_abandoned_sandboxes()
     with throwaway_stack(data, all_rights=not is_file(source)) as stack:
-        from topologies.testing.running import Sandbox  # noqa: PLC0415 - loads the Redis client
-
         ca_file = _ca_file(stack.name) if stack.access.inventory.ca else None
         try:
             if ca_file:

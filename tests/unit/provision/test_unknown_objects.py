@@ -9,7 +9,7 @@ from docker.errors import NotFound
 from tests.unit.projects import checkout
 from topologies.docker.containers.revision import IMPORTED, REVISION_LABEL
 from topologies.errors import CheckFailed
-from topologies.operations.converge import data_files
+from topologies.provision.lifecycle import unknown_objects
 from topologies.provision.lifecycle.confirmation import Declined
 from topologies.provision.lifecycle.deployed_objects import CONTAINER_TYPE
 from topologies.provision.lifecycle.unknown_objects import clear_unknown, describe_unknown, find_unknown
@@ -98,7 +98,7 @@ def resources(monkeypatch):
     monkeypatch.setattr(PulumiStack, "export", lambda _: state)
     monkeypatch.setattr(PulumiStack, "import_state", import_state)
     monkeypatch.setattr(SpecStack, "spec", lambda *_: Spec(topology="standalone"))
-    monkeypatch.setattr(data_files, "loss_without_state", lambda _: None)
+    monkeypatch.setattr(unknown_objects, "loss_without_state", lambda _: None)
     return state["deployment"]["resources"]
 
 
@@ -206,7 +206,9 @@ class TestLostState:
 
     @pytest.mark.parametrize(("status", "reason"), [("running", "has keys in memory alone"), ("paused", "is paused")])
     def test_nothing_goes_on_any_host_while_a_node_may_have_unsaved_data(self, stack, monkeypatch, status, reason):
-        monkeypatch.setattr(data_files, "loss_without_state", lambda found: found.id == "full" and "has keys in memory alone")
+        monkeypatch.setattr(
+            unknown_objects, "loss_without_state", lambda found: found.id == "full" and "has keys in memory alone"
+        )
         first, second = Engine("a").add("saved"), Engine("b").add("full", "redis-shop-node-2", status, "node-2")
         with pytest.raises(CheckFailed, match=f": redis-shop-node-2 {reason}"):
             clear(stack, first, second)

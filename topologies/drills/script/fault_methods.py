@@ -4,14 +4,11 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable
 from contextlib import AbstractContextManager
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from topologies.drills.limits import Limits
 from topologies.drills.script.request import CLIENTS, RATE, ScriptRequest, script_request
 from topologies.drills.script.result import ScriptedDrill
-
-if TYPE_CHECKING:
-    from topologies.drills.script.active_faults import ActiveFaults
+lazy from topologies.drills.script.active_faults import ActiveFaults
 
 WAIT_SECONDS = 60.0
 FAULT_NAMES = ("crash", "crash-process", "hang", "isolate", "slow-link", "rolling-restart", "switchover", "reshard")
@@ -30,7 +27,7 @@ class FaultMethods(ABC):
 
     @property
     @abstractmethod
-    def _faults(self) -> "ActiveFaults": ...
+    def _faults(self) -> ActiveFaults: ...
 
     @abstractmethod
     def _run_script(self, request: ScriptRequest) -> AbstractContextManager[ScriptedDrill]: ...

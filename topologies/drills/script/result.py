@@ -4,14 +4,12 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path
-from typing import TYPE_CHECKING, Literal
+from typing import Literal
 
 from topologies.drills.events import Fault, Phase, Start
 from topologies.drills.history import read_history
 from topologies.errors import ExitCode, UsageError
-
-if TYPE_CHECKING:
-    from topologies.drills.report.journal import Journal
+lazy from topologies.drills.report.journal import Journal
 
 
 @dataclass(frozen=True)
@@ -42,7 +40,7 @@ class DrillReport:
         return windows
 
 
-def report_of(journal: "Journal", directory: Path) -> DrillReport:
+def report_of(journal: Journal, directory: Path) -> DrillReport:
     return DrillReport(
         result=journal.result,
         summary=journal.summary,

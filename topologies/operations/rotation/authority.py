@@ -4,6 +4,7 @@ from dataclasses import dataclass
 
 from topologies.security.certificate_lifetimes import alarm_time, notice_time
 from topologies.stack.inventory import Inventory
+lazy from topologies.security.ca_folder import load_certificates
 
 
 @dataclass(frozen=True)
@@ -20,8 +21,6 @@ def authority_term(inventory: Inventory) -> AuthorityTerm | None:
     """Of the authority that signs; with `tls.ca`, of the certificate in ca.crt that ends first. None without TLS."""
     if not inventory.ca:
         return None
-    from topologies.security.ca_folder import load_certificates  # noqa: PLC0415 - slow, and not every stack has TLS
-
     spans = [
         (one.not_valid_before_utc.timestamp(), one.not_valid_after_utc.timestamp()) for one in load_certificates(inventory.ca)
     ]

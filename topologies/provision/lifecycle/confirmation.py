@@ -9,6 +9,8 @@ from topologies.stack.intended_stack import doubt_about
 from topologies.stack.spec_project import SpecStack
 from topologies.stack.stack import Stack
 from topologies.util.plural import plural
+lazy from topologies.health.observing.observation import observe_stack
+lazy from topologies.health.observing.shards import live_shards
 
 YES_OPTIONS = frozenset({"--yes", "--yes=true", "-y"})
 
@@ -58,9 +60,6 @@ def describe(stack: Stack) -> str:
 
 
 def _keys(stack: Stack) -> str:
-    from topologies.health.observing.observation import observe_stack  # noqa: PLC0415 - slow, and `up` does not need it
-    from topologies.health.observing.shards import live_shards  # noqa: PLC0415
-
     try:
         access = stack.access()
     except ToolkitError:  # a state that cannot be read must not keep its data from being deleted

@@ -7,6 +7,8 @@ from contextlib import contextmanager
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
 from topologies.remedies import Advice
 from topologies.stack.inventory import Access
+lazy from topologies.checks.examination import examine_stack
+lazy from topologies.health.diagnosing.diagnosis import diagnose
 
 log = logging.getLogger(__name__)
 
@@ -16,9 +18,6 @@ def with_cause(accesses: Callable[[], Iterable[Access]]) -> Iterator[None]:
     try:
         yield
     except (CheckFailed, Unreachable) as error:
-        from topologies.checks.examination import examine_stack  # noqa: PLC0415 - slow, and only a failure needs it
-        from topologies.health.diagnosing.diagnosis import diagnose  # noqa: PLC0415
-
         try:
             causes = [cause for access in accesses() for cause in diagnose(examine_stack(access)).causes[:1] if cause.stops_up]
         except ToolkitError as unknown:  # as after a first `up`, which has left no outputs

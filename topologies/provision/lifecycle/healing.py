@@ -17,6 +17,7 @@ from topologies.provision.lifecycle.recovery import StackState, refresh
 from topologies.stack.inventory import Access
 from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.util.progress import Report
+lazy from topologies.operations.converge.hand_back import hand_back
 
 Engines = Sequence[docker.DockerClient]
 
@@ -45,8 +46,6 @@ def finish_healing(state: StackState, engines: Engines, report: Report, stacks: 
         raise CheckFailed(f"not everything runs: {'; '.join(problems)}")
     for access in stacks() if state.publishes_primary else ():
         if published := access.inventory.published_primary:
-            from topologies.operations.converge.hand_back import hand_back  # noqa: PLC0415 - slow, and few stacks need it
-
             hand_back(access, published, report)
 
 

@@ -25,6 +25,7 @@ from topologies.remedies import Remedy
 from topologies.stack.consent import has_consent
 from topologies.stack.stack import Stack
 from topologies.stack.state_resources import State, own_resources, resources_in
+lazy from topologies.operations.converge.data_files import loss_without_state
 
 SHARD_LABEL = f"{LABEL_PREFIX}.shard"
 Engines = Collection[docker.DockerClient]
@@ -180,13 +181,11 @@ def require_files(stack: Stack, leftovers: Collection[StackObject]) -> None:
 def _accepts_loss(stack: Stack) -> bool:
     try:
         return has_consent(stack.name, stack.home.variables) or stack.spec().change.accept_loss
-    except (InvalidInput, Unreachable):  # no spec, or a program's stack that never came up
-        return False
+    except (InvalidInput, Unreachable):  # fmt: skip
+        return False  # no spec, or a program's stack that never came up
 
 
 def _loss(node: StackObject) -> str | None:
-    from topologies.operations.converge.data_files import loss_without_state  # noqa: PLC0415 - slow, and rarely needed
-
     if node.status == "paused":
         return "is paused (docker unpause)"
     try:

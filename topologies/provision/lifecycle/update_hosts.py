@@ -12,6 +12,7 @@ from topologies.spec.fields.stack import Spec
 from topologies.spec.majority_after_loss import survives_loss
 from topologies.stack.absent_hosts import absent_hosts, leave_out
 from topologies.stack.stack import Stack
+lazy from topologies.provision.lifecycle.old_copies import delete_old_copies, require_no_old_copies
 
 # `old_copies` is imported where it is needed: it loads the Redis client, and most stacks have one host.
 
@@ -44,8 +45,6 @@ def clean_newcomers(stack: Stack, spec: Spec, state: StackState) -> None:
     remove_leftovers(stack, leftovers)  # other nodes took over its shards
     for name, client in engines.items():
         if not spec.hosts[name].drained:
-            from topologies.provision.lifecycle.old_copies import require_no_old_copies  # noqa: PLC0415
-
             require_no_old_copies(stack, name, client)
 
 
@@ -70,8 +69,6 @@ def clean_former_places(stack: Stack, spec: Spec, state: StackState) -> None:
     """After an update that began with `state`: delete the data that moved nodes have left behind, if no host is missing."""
     absent = absent_hosts(stack.home)
     if spec.hosts and all(spec.hosts[name].drained for name in absent & spec.hosts.keys()):
-        from topologies.provision.lifecycle.old_copies import delete_old_copies  # noqa: PLC0415
-
         engines = {name: docker_client(host.docker) for name, host in spec.hosts.items() if name not in absent}
         delete_old_copies(stack, engines, state.volumes, _report)
 

@@ -43,6 +43,12 @@ from topologies.servers.tls_handshake import fingerprint
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.program_state import COMPONENT_TYPE
 from topologies.stack.stack_config import StackConfig
+lazy from topologies.provision.resources.backup_agent import backup_agent
+lazy from topologies.provision.resources.backup_agent_files import agent_files, file_server_files
+lazy from topologies.provision.resources.file_servers import file_servers
+lazy from topologies.provision.resources.monitoring import watch
+lazy from topologies.provision.resources.spreaders import announce_update, spreader_files, spreaders
+lazy from topologies.security.ca_folder import ca_folder
 
 KEPT_FRAMES = 8
 """Enough stack frames for Pulumi's own calls and the line that declares the resource."""
@@ -173,8 +179,6 @@ class Topology(pulumi.ComponentResource):
         )
         last = _restoration(plan, self.inventory, passwords, convergence, self) or convergence
         if plan.spec.monitoring is not None:
-            from topologies.provision.resources.monitoring import watch  # noqa: PLC0415 - slow, and not every stack is monitored
-
             watch(plan, args.receivers or plan.spec.monitoring, base.hosts, self.inventory, passwords, convergence, self)
         self.credentials = pulumi.Output.secret(passwords)
         # A URN is known in previews, too, so a change of the stack does not look like a change of what uses it.
@@ -410,8 +414,6 @@ def _back_up(args: TopologyArgs, base: _Foundation, convergence: pulumi.Resource
     plan = args.plan
     if not plan.spec.backup.needs_agent:
         return
-    from topologies.provision.resources.backup_agent import backup_agent  # noqa: PLC0415 - slow, and not every stack has one
-
     # An agent that archives reads the nodes' volumes, and starts when the servers write their files as declared.
     after = [*base.configurations, convergence] if plan.spec.backup.point_in_time else base.configurations
     host = args.agent_host or args.hosts[LOCAL_HOST]
@@ -419,8 +421,6 @@ def _back_up(args: TopologyArgs, base: _Foundation, convergence: pulumi.Resource
         plan, host=host, network=base.network, files=base.agent_files, after=after, guard=base.credentials, parent=parent
     )
     if plan.file_server_port:
-        from topologies.provision.resources.file_servers import file_servers  # noqa: PLC0415
-
         file_servers(plan, base.hosts, after, parent)
 
 
@@ -428,8 +428,6 @@ def _spread(args: TopologyArgs, base: _Foundation, convergence: pulumi.Resource,
     """Start the spreaders, if the spec has them."""
     if not args.plan.spec.has_spreaders:
         return
-    from topologies.provision.resources.spreaders import announce_update, spreaders  # noqa: PLC0415 - slow
-
     if args.replacement_order and not pulumi.runtime.is_dry_run():
         base.stack.apply(announce_update)
     spreaders(args.plan, base.hosts, base.network, convergence, parent)
@@ -438,8 +436,6 @@ def _spread(args: TopologyArgs, base: _Foundation, convergence: pulumi.Resource,
 def _spreader_files(plan: Plan, inventory: Mapping[str, Any]) -> dict[str, str]:
     if not plan.spec.has_spreaders:
         return {}
-    from topologies.provision.resources.spreaders import spreader_files  # noqa: PLC0415 - slow
-
     return spreader_files(inventory)
 
 
@@ -448,8 +444,6 @@ def _certificates(args: TopologyArgs, parent: pulumi.Resource) -> tuple[pulumi.O
     plan = args.plan
     if not plan.spec.tls.is_on:
         return pulumi.Output.from_input(""), pulumi.Output.from_input({})
-    from topologies.security.ca_folder import ca_folder  # noqa: PLC0415 - slow, and not every stack has TLS
-
     folder = ca_folder(plan.spec)
     optional = {
         "ca_folder": str(folder) if folder else None,
@@ -471,8 +465,6 @@ def _agent_files(
     nothing: pulumi.Output[dict[str, str]] = pulumi.Output.from_input({})
     if not plan.spec.backup.needs_agent:
         return nothing, nothing
-    from topologies.provision.resources.backup_agent_files import agent_files, file_server_files  # noqa: PLC0415 - slow
-
     files: pulumi.Output[dict[str, str]] = pulumi.Output.all(passwords, ca).apply(lambda known: agent_files(plan, *known))
     if not plan.spec.hosts:
         return files, files

@@ -13,6 +13,8 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
+lazy from importlib.metadata import version
+lazy from urllib.request import urlopen
 
 from topologies.errors import Unreachable
 from topologies.paths import cache_folder
@@ -217,15 +219,11 @@ def _built_plugin(version: str) -> Path | None:
 
 
 def _sdk_version(distribution: str) -> str:
-    from importlib.metadata import version  # noqa: PLC0415 - slow
-
     return version(distribution)
 
 
 def _download_problem() -> str | None:
     """Why nothing can be downloaded. It takes seconds on a machine without internet access; the installers retry for minutes."""
-    from urllib.request import urlopen  # noqa: PLC0415 - slow
-
     try:
         urlopen(f"{DOWNLOAD_SITE}/install.sh", timeout=PROBE_SECONDS).close()  # noqa: S310 - a fixed https URL
     except OSError as error:

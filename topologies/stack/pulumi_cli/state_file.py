@@ -10,6 +10,8 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
 
+lazy from topologies.stack.pulumi_cli.state_key import decrypter
+
 log = logging.getLogger(__name__)
 
 VERSION = 3
@@ -35,8 +37,6 @@ def read_state(backend: Path, project: str, stack: str) -> State | None:
 
 def decrypted(state: State, environment: Mapping[str, str], folder: Path) -> State | None:
     """What `pulumi stack export --show-secrets` prints, when it runs in `folder` with `environment`."""
-    from topologies.stack.pulumi_cli.state_key import decrypter  # noqa: PLC0415 - not every command reads secrets
-
     if not (state["deployment"] or {}).get("resources"):  # then Pulumi checks the passphrase by the stack's configuration
         return None
     try:

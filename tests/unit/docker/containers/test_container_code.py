@@ -1,5 +1,6 @@
 """The code that goes into helper containers: complete, and free of what the client image does not have."""
 
+import ast
 import io
 import re
 import subprocess
@@ -20,6 +21,7 @@ BACKUP_JOBS = (
     "topologies.backup.point_in_time.file_server",
 )
 AGENTS = ("topologies.spreader.agent", "topologies.monitoring.disk_reporter", AGENT)
+RECEIVER = "topologies.backup.restore.receiver"
 
 
 def imported_packages(archive: bytes) -> set[str]:
@@ -65,3 +67,13 @@ def test_a_library_works_without_its_compiled_parts(libraries: tuple[str, ...], 
 def test_a_library_that_is_not_installed_is_named() -> None:
     with pytest.raises(ToolkitError, match="no_such_library is not installed here; install"):
         pack(WORKLOADS, ["no_such_library"])
+
+
+@pytest.mark.parametrize("entry", [CLIENTS, WATCHER, WORKLOADS, RECEIVER, *BACKUP_JOBS, *AGENTS])
+def test_the_python_of_the_images_can_parse_it(entry: str) -> None:
+    with zipfile.ZipFile(io.BytesIO(pack(entry))) as found:
+        trees = {
+            name: ast.parse(found.read(name), name, feature_version=(3, 13)) for name in found.namelist() if name.endswith(".py")
+        }
+    lazy = {name for name, tree in trees.items() for node in ast.walk(tree) if getattr(node, "is_lazy", False)}
+    assert lazy == set(), "these modules run on Python 3.13, which has no `lazy import`"
