@@ -66,7 +66,10 @@ runs:
         "$venv/bin/pip" install --quiet --disable-pip-version-check "$GITHUB_ACTION_PATH"
         echo "version=$("$venv/bin/redis-topologies" --version | tr ' ' -)" >> "$GITHUB_OUTPUT"
         # hashFiles() would throw on a path with . or .. in it. A file that is missing does not count.
-        files=$({ cat -- "$SANDBOX_SPEC" "$GITHUB_WORKSPACE"/.github/workflows/* 2>/dev/null || true; } | sha256sum)
+        files=$({
+          cat -- "$SANDBOX_SPEC" "$GITHUB_WORKSPACE"/.github/workflows/* || true
+          "$venv/bin/redis-topologies" plan --merged -- "$SANDBOX_SPEC" || true  # its base may name the engine
+        } 2>/dev/null | sha256sum)
         echo "files=${files%% *}" >> "$GITHUB_OUTPUT"
     - name: Cache the images that are built
       uses: actions/cache@v5
