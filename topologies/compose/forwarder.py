@@ -65,6 +65,22 @@ def require_replaceable(project: ComposeProject, name: str, stack: str) -> None:
             raise UsageError(
                 f"the service {other} has `volumes_from: {name}`, so it could read the stack's passwords; remove that setting"
             )
+        if other != name and (shared := _data_sources(project.services[name]) & _sources(service)):
+            raise UsageError(
+                f"the service {other} mounts {min(shared)}, the data of {name}. That gets no more writes after the switch, so a "
+                f"backup of it would be outdated. Remove the mount, and let the stack make backups",
+                Remedy.UP(stack, "--set", "backup.schedule=@daily", when="for a daily backup"),
+            )
+
+
+def _sources(service: Mapping[str, Any]) -> set[str]:
+    return {mount["source"] for mount in service.get("volumes") or () if mount.get("source")}
+
+
+def _data_sources(service: Mapping[str, Any]) -> set[str]:
+    """The volumes and folders to which a server can write its files. Its `dir` may be any of them."""
+    writable = [mount for mount in service.get("volumes") or () if not mount.get("read_only")]
+    return {source for source in _sources({"volumes": writable}) if not Path(source).is_file()}
 
 
 def config_volume(inventory: Inventory) -> str:

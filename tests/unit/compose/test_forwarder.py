@@ -66,6 +66,19 @@ def test_no_other_service_may_inherit_the_volume_with_the_passwords(source):
         require_replaceable(project_of(backup={"volumes_from": [source]}), "redis", "shop")
 
 
+def test_no_other_service_may_go_on_copying_the_former_data(tmp_path):
+    (conf := tmp_path / "redis.conf").touch()
+    data = {"type": "volume", "source": "data", "target": "/data"}
+    others = [
+        {"type": "bind", "source": str(conf), "target": "/etc/redis.conf"},
+        {"type": "volume", "source": "certificates", "target": "/tls", "read_only": True},
+    ]
+    redis = {**REDIS, "volumes": [data, *others]}
+    require_replaceable(project_of(redis=redis, web={"volumes": others}), "redis", "shop")
+    with pytest.raises(UsageError, match="the service backup mounts data"):
+        require_replaceable(project_of(redis=redis, backup={"volumes": [{**data, "read_only": True}]}), "redis", "shop")
+
+
 @pytest.mark.parametrize(
     ("files", "named", "name", "is_read"),
     [
