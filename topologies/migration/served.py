@@ -10,6 +10,7 @@ from topologies.spec.engine_versions import reads_data_of, release, tested_versi
 from topologies.spec.fields.stack import Spec
 from topologies.spec.server_commands import command_categories
 from topologies.spec.server_parameters import OWNED, parameter_defaults, parameter_table
+from topologies.spec.time_series_module import denied_queries
 from topologies.spec.user_names import APPLICATION_USER, DEFAULT_USER
 
 NOT_FROM_APPLICATIONS = (
@@ -41,6 +42,7 @@ def denied_commands(facts: SourceFacts, spec: Spec) -> dict[str, int]:
     categories = _categories(spec.engine.name, spec.engine.versions[0])
     former = facts.users.get(APPLICATION_USER) or facts.users.get(DEFAULT_USER) or "+@all"
     denied = allowed_by(former, categories) - allowed_by(data_node_rules(spec)[APPLICATION_USER], categories)
+    denied |= frozenset(denied_queries(spec))  # the recorded categories have no commands of modules
     calls = {LIKELY_SUBCOMMANDS.get(name, name): count for name, count in sorted(facts.calls.items())}
     return {
         typed_name(name): count for name, count in calls.items() if name in denied and not name.startswith(NOT_FROM_APPLICATIONS)

@@ -12,6 +12,12 @@ from topologies.spec.engine_versions import release
 from topologies.spec.fields.stack import Spec
 from topologies.spec.search_module import index_commands
 from topologies.spec.server_bugs import MSETEX_IGNORES_SLOTS
+from topologies.spec.acl_syntax import SENTINEL_CHANNEL, channels_except
+from topologies.spec.app_commands import SERIES_QUERIES, acl_name
+from topologies.spec.engine_versions import release
+from topologies.spec.fields.stack import Spec
+from topologies.spec.search_module import index_commands
+from topologies.spec.time_series_module import denied_queries
 from topologies.spec.user_names import APPLICATION_USER
 
 ASK_CLUSTER = (
@@ -60,14 +66,17 @@ def data_node_rules(spec: Spec) -> dict[str, str]:
     """Rules by user on data nodes."""
     moves_slots = spec.topology == "cluster" and release(spec.engine.name, spec.engine.version).can("slot_migration_login")
     own = {"replication": f"{REPLICATION} {SLOT_MIGRATION}"} if moves_slots else {}
-    added = [*index_commands(spec), *map(acl_name, spec.app_commands)]
+    added = [*index_commands(spec), *(acl_name(command) for command in spec.app_commands if command not in SERIES_QUERIES)]
     application = [DATA_NODES[APPLICATION_USER], *(f"+{command}" for command in added)]
     if spec.topology == "sentinel":
         application.append(NOT_TO_SENTINELS)
     rules = {**DATA_NODES, APPLICATION_USER: " ".join(application), **own, **spec.users}
     if spec.topology == "cluster" and MSETEX_IGNORES_SLOTS.affects(spec.engine.name, spec.engine.exact_version):
         rules |= {user: without_msetex(rules[user]) for user in (APPLICATION_USER, *spec.users)}
-    return rules | {user: spec.engine.uncategorised.complete(rules[user]) for user in (APPLICATION_USER, *spec.users)}
+    for user in (APPLICATION_USER, *spec.users):
+        denied = [f"-{command}" for command in denied_queries(spec) if f"+{command}" not in rules[user].lower()]
+        rules[user] = " ".join([spec.engine.uncategorised.complete(rules[user]), *denied])
+    return rules
 
 
 def sentinel_rules(spec: Spec) -> dict[str, str]:

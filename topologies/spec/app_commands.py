@@ -5,6 +5,9 @@ Commands that change roles, slots or users are not among them, because the stack
 
 from collections.abc import Iterable, Iterator, Mapping
 
+SERIES_QUERIES = ("TS.MGET", "TS.MRANGE", "TS.MREVRANGE", "TS.QUERYINDEX")
+"""They are no administrative commands. Only a cluster denies them, and only if its TimeSeries cannot ask the other shards."""
+
 _BY_EXPOSURE = {
     ("CONFIG GET",): "read the replication password, with which a client can copy all data and pose as a replica",
     ("CONFIG SET",): "change any setting of a node, and so switch off its persistence, its replication or its limits",
@@ -24,6 +27,7 @@ _BY_EXPOSURE = {
         "LATENCY HISTORY",
         "LATENCY LATEST",
     ): "read statistics and the list of modules",
+    SERIES_QUERIES: "get only the series of one shard from a cluster before Redis 8.10, without an error",
 }
 EXPOSES: Mapping[str, str] = {command: exposure for commands, exposure in _BY_EXPOSURE.items() for command in commands}
 

@@ -9,7 +9,7 @@ from topologies.commands._command import exit_code
 from topologies.paths import PROJECT_FOLDER
 from topologies.security.acl_rules import data_node_rules
 from topologies.spec.acl_syntax import allowed_commands, read_rules
-from topologies.spec.app_commands import EXPOSES, acl_name
+from topologies.spec.app_commands import EXPOSES, SERIES_QUERIES, acl_name
 from topologies.spec.engine_versions import TESTED
 from topologies.spec.load import parse_spec
 from topologies.spec.server_commands import command_categories
@@ -40,8 +40,28 @@ def test_each_command_adds_exactly_itself_on_every_engine(engine):
         return allowed_commands(rights.commands, command_categories(engine.name, engine.version))
 
     by_default = allowed("[]")
-    for command in EXPOSES:
+    for command in EXPOSES.keys() - SERIES_QUERIES:
         assert allowed(f"[{command}]") - by_default == {acl_name(command)}
+
+
+SERIES = "modules: [/usr/local/lib/redis/modules/redistimeseries.so]"
+
+
+@pytest.mark.parametrize(
+    ("topology", "engine", "rest", "denied"),
+    [
+        ("cluster", f"version: '8.8', {SERIES}", "", 4),
+        ("cluster", f"version: '8.8', {SERIES}", "app_commands: [ts.mget]", 3),
+        ("cluster", f"version: '8.10', {SERIES}", "", 0),
+        ("cluster", "version: '8.8'", "app_commands: [ts.mget]", 0),
+        ("sentinel", f"version: '8.8', {SERIES}", "", 0),
+    ],
+)
+def test_a_cluster_denies_the_queries_that_would_see_only_one_shard(topology, engine, rest, denied):
+    spec = parse_spec(f"topology: {topology}\nengine: {{{engine}}}\nusers: {{report: '~* +@read'}}\n{rest}").spec
+    for user in ("app", "report"):
+        rules = data_node_rules(spec)[user]
+        assert (rules.count(" -ts."), rules.count("ts.")) == (denied, denied)
 
 
 def test_plan_and_the_security_page_say_what_each_command_exposes(tmp_path, capfd):
