@@ -16,6 +16,7 @@ from topologies.migration.source import Source
 from topologies.migration.source_server import Login, SourceConnection
 from topologies.servers.replies import items, keys_by_database, text
 from topologies.servers.server_connection import Refused
+from topologies.servers.write_ban import save_write_ban
 from topologies.spec.modules.known import UNFLAGGED_WRITES, Uncategorised, module_versions
 from topologies.util.progress import Report
 
@@ -67,6 +68,7 @@ class SourceWrites:
 
     `are_stopped` is for servers that cannot refuse writes: the applications are stopped, so pausing and refusing do nothing.
     `expected` has the INFO fields that identify each of the `primaries`.
+    `is_stack`: the servers are nodes of a stack, whose files may be changed.
     """
 
     def __init__(
@@ -75,7 +77,9 @@ class SourceWrites:
         primaries: Sequence[str],
         are_stopped: bool,
         expected: Sequence[Mapping[str, str]] = (),
+        is_stack: bool = False,
     ) -> None:
+        self._is_stack = is_stack
         self._connections, self._primaries, self.are_stopped = connections, primaries, are_stopped
         self._expected = dict(zip(primaries, expected, strict=False))
         self._uncategorised: dict[str, Sequence[str]] = {}
@@ -166,6 +170,14 @@ class SourceWrites:
         if not self.are_stopped:
             list(self._pool.map(lambda name: self._deny(name, self._denials(name)), self._connections))
 
+    def keep_refusing(self, report: Report) -> None:
+        """Let the nodes of a stack refuse writes after a restart too. Raises nothing: the writes have moved already."""
+        for name, server in self._connections.items() if self._is_stack and not self.are_stopped else ():
+            try:
+                save_write_ban(server.ask, self._denials(name))
+            except ToolkitError as error:
+                report(f"{name} accepts writes again if it restarts: {error!s}")
+
     def refuse_unpausable(self) -> bool:
         """Refuse the writes that a pause does not hold back: a server crashes when it has to replicate one of them then.
 
@@ -191,6 +203,8 @@ class SourceWrites:
 
         def change(name: str) -> None:
             server = self._connections[name]
+            if self._is_stack:
+                save_write_ban(server.ask, ())
             present = {text(line).split()[1] for line in items(server.ask("ACL", "LIST"))}
             lines = latest_lines(users.get(name, ()))
             changes = [("ACL", "SETUSER", user, *with_commands(line)) for user, line in lines.items() if user in present]
@@ -265,7 +279,8 @@ def source_writes(
                 # Behind port forwarding or NAT, the reported address may lead to an unrelated server.
                 if fields.get("master_replid") in histories or (replica.run_id and fields.get("run_id") == replica.run_id):
                     connections[str(replica)] = connection
-        writes = SourceWrites(connections, [str(server) for server in source.primaries], are_stopped, expected)
+        primaries = [str(server) for server in source.primaries]
+        writes = SourceWrites(connections, primaries, are_stopped, expected, is_stack=bool(source.stack))
         writes.require_same_primaries()
         try:
             writes.read_users()

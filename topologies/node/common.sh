@@ -225,15 +225,23 @@ certificate_lines() {
     fi
 }
 
+# The ACL rules, with commas between them, by which a migration has banned writes here (topologies/servers/write_ban.py).
+saved_write_ban() { sed -n 's/^proc-title-template .* write-ban:\([^ "]*\).*/\1/p' "$DATA/server.conf" 2>/dev/null | tail -n 1; }
+
 # The process title: the stack and node, whether it is closed for a restore (topologies/servers/closed_for_restore.py),
 # which hosts the stack has (forgotten.sh), and which replication history its files hold completely (kept_files.sh).
 identity() {
+    local write_ban
+    write_ban=$(saved_write_ban)
     printf '%s redis-topologies:%s/%s' '{title} {listen-addr} {server-mode}' "$STACK" "$NODE"
     if [ -s "$DATA/fenced" ]; then
         printf ' closed-for-restore:%s' "$(head -n 1 "$DATA/fenced")"
     fi
     if [ -n "${HOSTS:-}" ]; then
         printf ' hosts:%s' "$HOSTS"
+    fi
+    if [ -n "$write_ban" ]; then
+        printf ' write-ban:%s' "$write_ban"
     fi
     if [ -n "${continues:-}" ]; then
         printf ' continues:%s' "$continues"

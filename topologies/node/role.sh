@@ -203,6 +203,21 @@ write_closed_users() {
     say "a restore has not ended: applications are kept out"
 }
 
+# with_write_ban FILE: prints the path of that ACL file, or of a copy with the saved ban for each user and each selector.
+# `default` replays the append-only file, and gets the ban afterwards (password_login.sh).
+with_write_ban() {
+    local file="$1" rules users
+    rules=$(saved_write_ban | tr ',' ' ')
+    if [ -z "$rules" ]; then
+        echo "$file"
+        return
+    fi
+    users=$(sed -e '/^user default /b' -e "s/)/ $rules)/g" -e "/^user /s/\$/ $rules/" "$file")
+    [ -n "$users" ] || die "cannot read $file" # a server without users would let everybody in
+    replace "$RUN/loading.acl" "$users"
+    echo "$RUN/loading.acl"
+}
+
 # write_server_conf ROLE_LINE IS_HELD: a node starts with all of its guards or not at all.
 write_server_conf() {
     local role_line="$1" is_held="$2" declared decision append_only lines
@@ -212,7 +227,7 @@ write_server_conf() {
     if [ "$append_only" != "$declared" ]; then
         say "starting with appendonly $append_only, because ${decision#*: }; the next \`pulumi up\` switches to $declared"
     fi
-    ln -sfn "$shared/loading.acl" "$DATA/active.acl" || die "cannot write $DATA/active.acl: is the disk full?" # password_login.sh
+    ln -sfn "$(with_write_ban "$shared/loading.acl")" "$DATA/active.acl" || die "cannot write $DATA/active.acl: is the disk full?" # password_login.sh
     if [ -e "$DATA/fenced" ]; then
         write_closed_users
     fi

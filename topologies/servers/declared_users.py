@@ -5,13 +5,23 @@ from dataclasses import replace
 
 from topologies.errors import CheckFailed, Unreachable
 from topologies.security.password_hashes import KEY_USER, server_hashes
-from topologies.servers.acl_users import User, declared_user, live_user, may_stay_connected, only_rotated, user_problems
+from topologies.servers.acl_users import (
+    MAY_NOT_WRITE,
+    User,
+    declared_user,
+    live_user,
+    may_stay_connected,
+    only_rotated,
+    user_problems,
+)
 from topologies.servers.closed_for_restore import closed_for, users_while_closed
 from topologies.servers.node_connections import Command, Link, title_of
 from topologies.servers.replies import Reply, info_fields, items, text
 from topologies.servers.server_connection import Refused
+from topologies.servers.write_ban import save_write_ban, ways_out_of_ban
 from topologies.spec.acl_syntax import Categories
 from topologies.spec.user_names import APPLICATION_USER, DEFAULT_USER, SERVICE_USERS
+from topologies.stack.consent import has_consent
 from topologies.stack.inventory import Access, NodeEntry
 
 
@@ -50,10 +60,20 @@ def restore_users(link: Link, access: Access) -> dict[str, str]:
     problems, commands = user_changes(link, access, _present_users_for(link, access))
     if problems:
         link.ensure_ours()
+        if MAY_NOT_WRITE in problems.get("admin", "") and not link.node.is_sentinel:
+            _lift_write_ban(link, access.inventory.stack)
         for reply in link.try_all(commands):
             if isinstance(reply, Refused):
                 raise CheckFailed(f"{link.node.name} does not take the declared users: {reply}")
     return problems
+
+
+def _lift_write_ban(link: Link, stack: str) -> None:
+    """Raises CheckFailed without consent, because the other stack would never get what applications write here."""
+    if not has_consent(stack):
+        reason = f"users may not write to {link.node.name}, as after a migration from this stack to another one"
+        raise CheckFailed(reason, *ways_out_of_ban(stack))
+    save_write_ban(link.ask, ())
 
 
 def user_changes(link: Link, access: Access, wanted: Mapping[str, User]) -> tuple[dict[str, str], list[Command]]:

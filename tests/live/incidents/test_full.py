@@ -221,9 +221,11 @@ def test_a_full_cache_moves_and_returns_and_status_explains_the_write_ban(equal_
     migrate(new, "run", "--from", f"stack:{old.name}", "--accept-loss").ok()
     migrate(new, "cut-over", "--accept-loss").ok()
     status = old.script("status").failed().says("as after a migration from this stack")
-    assert status.text.count(" up --stack") == status.text.count("only if no other stack has taken over") == 1
+    assert status.text.count(" up --") == status.text.count("only if no other stack has taken over") == 1
     for first in range(20_000, 30_000, 100):
         client_of(new).eval(FILL, 0, first, 100, 1000)
     migrate(new, "back", "--accept-loss").ok()
     assert client_of(old).set("after", 1)
+    old.container("node-1").restart()
+    old.wait_healthy(old.access(), HANG_SECONDS)
     old.script("status").ok()

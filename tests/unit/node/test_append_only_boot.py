@@ -67,6 +67,7 @@ scripts=${1%/*}
 primary_elsewhere() { echo $ELSEWHERE; }
 withholding_lines() { :; }
 yield_to_newer_copy() { touch "$DATA/waited"; }
+saved_write_ban() { :; }
 yield_to_sentinels() { :; }
 own_lines() { :; }
 settle_role; cp "$DATA/server.conf" "$DATA/first"; [ ! -e "$DATA/waited" ] || touch "$DATA/waited-first"

@@ -41,6 +41,7 @@ from topologies.servers.acl_users import MAY_NOT_WRITE
 from topologies.servers.capacity import more_memory
 from topologies.servers.closed_for_restore import is_for_migration
 from topologies.servers.node_connections import FREE_PORT
+from topologies.servers.write_ban import ways_out_of_ban
 from topologies.util.byte_sizes import MIB, format_bytes
 
 Finder = Callable[[Facts, Sequence[Problem]], Found]
@@ -80,7 +81,6 @@ OF_SERVERS = frozenset(
 )
 """Kinds of problems that follow from a node which does not work. Without such a cause, `up` ends them."""
 END_THE_LEAK = "restart the application that holds the connections"
-END_THE_MIGRATION = "end the migration on the other stack: go back, or confirm it and take this stack down"
 REPLICATION_USER = "user replication"
 
 
@@ -311,8 +311,7 @@ def _write_ban(facts: Facts, _problems: Sequence[Problem]) -> Found:
     """`migrate cut-over` bans writes on its source. Lifting that ban while the target serves would cause a split brain."""
     if nodes := _read_only_nodes(facts):
         text = f"users may not write to {', '.join(nodes)}, as after a migration from this stack to another one"
-        lift = Remedy.UP(facts.stack, when="only if no other stack has taken over")
-        yield PlainProblem(ProblemKind.SERVER_DRIFT, nodes, text), [by_hand(END_THE_MIGRATION), lift]
+        yield PlainProblem(ProblemKind.SERVER_DRIFT, nodes, text), ways_out_of_ban(facts.stack)
 
 
 def _drift(facts: Facts, _problems: Sequence[Problem]) -> Found:
