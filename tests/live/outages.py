@@ -76,7 +76,7 @@ class Outages:
         wait_until(name, lambda: "" if condition(state := observe_stack(self.access).of(name)) else str(state), SETTLE_SECONDS)
 
     def await_sample(self, name: str) -> None:
-        """Wait until the node has sampled its offset. Until then, a sentinel's message can hide a small loss."""
+        """Wait until the node has sampled its offset."""
         now = observe_stack(self.access).of(name).replication
 
         def missing() -> str:

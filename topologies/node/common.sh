@@ -229,7 +229,8 @@ certificate_lines() {
 saved_write_ban() { sed -n 's/^proc-title-template .* write-ban:\([^ "]*\).*/\1/p' "$DATA/server.conf" 2>/dev/null | tail -n 1; }
 
 # The process title: the stack and node, whether it is closed for a restore (topologies/servers/closed_for_restore.py),
-# which hosts the stack has (forgotten.sh), and which replication history its files hold completely (kept_files.sh).
+# which hosts the stack has (forgotten.sh), which replication history its files hold completely (start_offset.sh),
+# and where its log has left that history (log_position.sh).
 identity() {
     local write_ban
     write_ban=$(saved_write_ban)
@@ -242,6 +243,9 @@ identity() {
     fi
     if [ -n "$write_ban" ]; then
         printf ' write-ban:%s' "$write_ban"
+    fi
+    if [ -s "$RUN/log-tail" ]; then
+        printf ' log-tail:%s' "$(cat "$RUN/log-tail")"
     fi
     if [ -n "${continues:-}" ]; then
         printf ' continues:%s' "$continues"

@@ -319,6 +319,6 @@ set_aside_damaged_files() {
             mv "$DATA/$name" "$folder/" || return 1
         fi
     done
-    rm -rf "$DATA/pinned" # links to the same files (kept_files.sh)
+    rm -rf "$DATA/pinned" # links to the same files (pinned_files.sh)
     say "$damaged is damaged: all data files are kept in $folder, and this node copies its data from $primary"
 }

@@ -5,7 +5,7 @@
 # HOST and HOSTS are the addresses of this host, and of all that are not drained. Each data node shows HOSTS in its title (common.sh).
 # OTHERS has "ADDRESS@HOST:TLS_PORT" for some nodes on other hosts, and "@HOST:TLS_PORT" where this node would be recreated.
 FORGOTTEN=$DATA/forgotten
-LAST_VERDICT=$DATA/verdict # on the data files (history.sh); read by topologies/data/forgotten_files.py
+LAST_VERDICT=$DATA/verdict # on the data files (lost_writes.sh); read by topologies/data/forgotten_files.py
 CHECKS_AFTER_OUTAGE=5
 
 # Facts

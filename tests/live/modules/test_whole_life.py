@@ -86,7 +86,6 @@ def fail_over_and_merge(stack: Stack, data: ModuleData) -> None:
     outages.ask(old, "CLIENT", "KILL", "TYPE", "replica")
     ask(client, "TS.CREATE lost", "TS.CREATE {lost}:avg", "TS.CREATERULE lost {lost}:avg AGGREGATION avg 10")
     ask(client, "TS.ADD lost 1 2", "JSON.SET lost:doc $ {}", "TOPK.RESERVE lost:top 1", "FT.CREATE lost SCHEMA a TEXT")
-    outages.await_sample(old)
     outages.kill(old)
     with data.growing(client):
         wait_until("a successor", lambda: "" if outages.primaries() else "none", HANG_SECONDS)

@@ -302,12 +302,12 @@ def test_whether_votes_that_were_asked_for_at_10000_ms_give_a_mandate(votes, quo
     ("copies", "decided_copies", "free_kb", "verdict"),
     [
         (3, 3, 300, "keep"),
-        (4, 1, 400, "delete-decided"),
+        (4, 1, 400, "delete"),
         (9, 0, 900, "keep"),
-        (3, 1, 299, "delete-decided"),
-        (3, 0, 299, "delete-undecided"),
+        (3, 1, 299, "delete"),
+        (3, 0, 299, "keep"),
         (1, 0, 100, "keep"),
-        (1, 0, 99, "delete-undecided"),
+        (1, 0, 0, "keep"),
     ],
 )
 def test_which_kept_copy_is_deleted_beside_100_kb_of_live_files(copies, decided_copies, free_kb, verdict):

@@ -1,6 +1,7 @@
-"""What a node records of the replication stream, and what it concludes from the records (history.sh), run in real shells."""
+"""What a node records of the replication stream, and what it concludes from the records (history.sh, lost_writes.sh)."""
 
 import os
+import re
 import subprocess
 
 import pytest
@@ -10,13 +11,14 @@ from topologies.servers.resp import packed
 
 PRELUDE = """
 DATA=$PWD shared=$PWD PORT=1
-. "$0/data_files.sh"; . "$0/history.sh"
+scripts=$0; . "$0/data_files.sh"; . "$0/kept_files.sh"
+whole_lines() { tr -d '\\000' < "$1"; }
 field() { sed -n "s/^$1://p"; }
 ask() { cat "$2" 2>/dev/null; }
 """
 ENDLESS = "9" * 18
-SET, DEL = packed(b"SET", b"key", b"x" * 21), packed(b"DEL", b"k" * 30)
-assert len(SET) == len(DEL) == 50
+SET = packed(b"SET", b"key", b"x" * 21)
+assert len(SET) == 50
 
 
 @pytest.fixture
@@ -24,7 +26,7 @@ def shell(tmp_path):
     for folder in ("histories", "appendonlydir"):
         (tmp_path / folder).mkdir()
     (tmp_path / "appendonlydir/appendonly.aof.manifest").write_text("file a.incr.aof seq 1 type i\n")
-    (tmp_path / "declared.conf").touch()
+    (tmp_path / "monitor.password").touch()
 
     def run(script: str, files: dict[str, str] | None = None) -> str:
         for name, text in (files or {}).items():
@@ -75,41 +77,94 @@ def test_the_record_after_some_samples(shell, case):
     assert shell("".join(samples) + "cat histories/one") == expected
 
 
+@pytest.mark.parametrize(
+    ("samples", "expected"),
+    [
+        ([FIRST, sample(1014, 100), sample(1028, 100), sample(1078, 150)], ["1000 100", "1028 100", "1078 150"]),
+        ([FIRST, sample(1050, 150), sample(1050, 40)], ["1050 40"]),
+        ([FIRST, sample(1050, 150, aof_base_size=150)], ["1050 150"]),
+    ],
+    ids=["around each growth", "a smaller log", "another base"],
+)
+def test_the_samples_of_the_present_log_are_listed(shell, samples, expected):
+    listed = shell("note_sample role master\n" + "".join(samples) + "cat histories/one.samples")
+    assert listed.splitlines() == ["master", *expected]
+
+
+def test_a_full_list_of_samples_still_reaches_back_to_the_beginning(shell):
+    samples = "".join(sample(1000 + 50 * number, 100 + 50 * number) for number in range(100))
+    role, *listed = shell(f"MOST_SAMPLES=20; note_sample role master\n{samples} cat histories/one.samples").splitlines()
+    offsets = [int(line.split()[0]) for line in listed]
+    assert role == "master"
+    assert len(offsets) <= 20
+    assert offsets == sorted(offsets)
+    assert offsets[0] == 1000
+
+
+def listed(*samples: str, role: str = "master") -> dict[str, str]:
+    """The files for these "OFFSET BYTES"."""
+    offset, size = samples[-1].split()
+    written = next(sample.split()[0] for sample in samples if sample.endswith(f" {size}"))
+    return {"histories/one.samples": "\n".join((role, *samples, "")), "histories/one": f"{size} {written} {offset} 0\n"}
+
+
+QUIET = listed("1000 100")
+FOUND_AT_150 = {"search": "150\n"}
 VERDICTS = {
-    # name: the log, the record, how far the stack has the history, the verdict
-    "all of it": (SET * 2, "100 1100 1100 0", "1100 exact", "covered"),
-    "only pings are missing": (SET * 2, "100 1100 1900 0", "1100 exact", "covered"),
-    "as much as a SELECT": (SET * 2, "100 1100 1100 0", "1077 exact", "covered"),
-    "one byte more": (SET * 2, "100 1100 1100 0", "1076 exact", "lacking 24"),
-    "noise excuses an estimate": (SET * 2, "100 1100 1100 27", "1050 estimated", "covered"),
-    "too little noise": (SET * 2, "100 1100 1100 26", "1050 estimated", "lacking 50"),
-    "noise excuses no exact offset": (SET * 2, "100 1100 1100 27", "1050 exact", "lacking 50"),
-    "growth counts from the last sample": (SET * 3, "100 1100 1900 0", "1900 exact", "lacking 50"),
-    "a 64th of the growth was under way": (SET * 66, "100 1100 1100 0", "4227 exact", "covered"),
-    "more than a 64th": (SET * 66, "100 1100 1100 0", "4226 exact", "lacking 74"),
-    "a log that has shrunk": (SET, "100 1100 1900 0", "1000 exact", "lacking 100"),
-    "only deletes": (SET + DEL, "100 1100 1100 0", "1050 exact", "covered 50"),
-    "a write before the delete": (SET + DEL, "100 1100 1100 0", "1000 exact", "lacking 100"),
-    "a record that is cut short": (SET * 2, "100 1100 1100", "1100 exact", ""),
-    "a reach that is cut short": (SET * 2, "100 1100 1100 0", "1100", ""),
-    "no record": (SET * 2, None, "1100 exact", ""),
-    "no primary knows the history": (SET * 2, "100 1100 1100 0", None, ""),
+    # name: the number of writes of 50 bytes in the log, the samples and answers, how far the stack has the history, the verdict
+    "all of it": (2, QUIET, "1000 exact p", "covered"),
+    "only pings are missing": (2, listed("1000 100", "1900 100"), "1000 exact p", "covered"),
+    "a clean stop": (4, QUIET, f"{ENDLESS} exact p", "covered"),
+    "the branch is at a sample": (4, listed("1000 100", "9000 200"), "1000 exact p", "lacking 100 one 100 100"),
+    "nothing but writes between two samples": (4, listed("1000 100", "1100 200"), "1050 exact p", "lacking 50 one 150 150"),
+    "nothing but writes after the last sample": (4, QUIET, "1100 exact p", "covered"),
+    "one write of many is missing": (200, QUIET, "10850 exact p 10850/0/3=a", "unknown 9900 one 100 10000"),
+    "messages after the branch are no writes": (8, listed("1000 100", "9000 400"), "1050 exact p", "lacking 195 one 100 205"),
+    "messages may hide a write": (4, QUIET, "3000 exact p", "unknown 100 one 100 200"),
+    "the fingerprint reveals it": (4, QUIET | FOUND_AT_150, "3000 exact p 3000/0/3=a", "lacking 50 one 150 150"),
+    "the fingerprint is at the end": (3, QUIET | FOUND_AT_150, "3000 exact p 3000/0/3=a", "covered"),
+    "it is older than the promotion": (4, QUIET | FOUND_AT_150, "3050 exact p 3000/0/3=a", "covered"),
+    "a replica that was behind": (4, listed("1000 100", role="slave"), "3000 exact p", "covered"),
+    "a replica that was ahead": (4, listed("1000 100", "3100 200", role="slave"), "3000 exact p", "unknown 100 one 100 200"),
+    "a restarted primary has them all": (4, listed("1000 100", "9000 200"), "1100 estimated p 1000/100/", "covered"),
+    "it lacks one": (4, listed("1000 100", "9000 200"), "1050 estimated p 1000/50/", "lacking 50 one 150 150"),
+    "only keys have expired": (4, QUIET | {"deletes": "1\n"}, "1000 exact p", "covered"),
+    "a log that has shrunk": (2, listed("1000 100", "1050 150"), "1000 exact p", "covered"),
+    "a rewrite after the branch": (2, QUIET, "900 exact p", "lacking 100"),
+    "a record of release 0.9": (3, {"histories/one": "100 1000 1000 0\n"}, "1000 exact", "lacking 50 one 100 100"),
+    "a damaged sample": (4, listed("1000 100", "10\0\0", "9000 200"), "1000 exact p", "lacking 100 one 100 100"),
+    "a record that is cut short": (2, {"histories/one": "100 1100 1100\n"}, "1100 exact p", ""),
+    "a reach that is cut short": (2, QUIET, "1100", ""),
+    "no record": (2, {}, "1100 exact p", ""),
+    "no primary knows the history": (2, QUIET, None, ""),
 }
+SCRIPTS = """
+ask() { cat > /dev/null; case $6 in "$FIND_FINGERPRINT") cat search ;; *) cat deletes ;; esac 2>/dev/null; }
+"""
 
 
 @pytest.mark.parametrize("case", VERDICTS)
 def test_the_verdict_on_replaced_files(shell, tmp_path, case):
-    log, record, reached, expected = VERDICTS[case]
-    (tmp_path / "appendonlydir/a.incr.aof").write_bytes(log)
-    files = {name: f"{text}\n" for name, text in {"histories/one": record, "histories/one.reached": reached}.items() if text}
-    assert shell("verdict_on . one", files) == expected
+    writes, files, reached, expected = VERDICTS[case]
+    (tmp_path / "appendonlydir/a.incr.aof").write_bytes(SET * writes)
+    if reached:
+        files = files | {"histories/one.reached": f"{reached}\n"}
+    assert shell(f"{SCRIPTS}verdict_on . one", files) == expected
 
 
-@pytest.mark.parametrize(("reached", "expected"), [(1043, "covered"), (1042, "lacking 58")])
-def test_timestamps_in_the_log_are_no_writes(shell, tmp_path, reached, expected):
-    (tmp_path / "appendonlydir/a.incr.aof").write_bytes(SET * 2)
-    files = {"histories/one": "100 1100 1100 0\n", "histories/one.reached": f"{reached} exact\n"}
-    assert shell("verdict_on . one", files | {"declared.conf": "aof-timestamp-enabled yes\n"}) == expected
+def test_logs_with_the_same_commands_have_the_same_fingerprint(shell, tmp_path):
+    def fingerprint(log: bytes, salt: str = "one") -> str:
+        (tmp_path / "appendonlydir/a.incr.aof").write_bytes(log)
+        return shell(f"fingerprint_at . {len(log)}", {"monitor.password": salt})
+
+    writes = [packed("SET", f"key:{number}", b"\0\xff" * 50) for number in range(10)]
+    plain = fingerprint(b"".join(writes))
+    assert re.fullmatch("3=[0-9a-f]{12},24=[0-9a-f]{12}", plain)
+    assert fingerprint((b"#TS:1800000000\r\n" + packed("SELECT", 0)).join(writes)) == plain
+    assert fingerprint(writes[-1]).partition(",")[0] == plain.partition(",")[0]
+    assert fingerprint(b"".join(writes[:-1])) != plain
+    assert fingerprint(b"".join(writes), salt="another") != plain
+    assert fingerprint(b"") == ""
 
 
 def test_a_history_that_the_other_site_has_needs_no_record(shell):
@@ -119,12 +174,14 @@ def test_a_history_that_the_other_site_has_needs_no_record(shell):
 @pytest.mark.parametrize(
     ("reply", "expected"),
     [
-        ("role:master\nmaster_replid:one\nmaster_repl_offset:70", "70 exact"),
-        ("role:master\nmaster_replid:two\nmaster_replid2:one\nmaster_repl_offset:70\nsecond_repl_offset:51", "50 exact"),
-        ("role:master\nmaster_replid:two\ntitle continues:one,5@zero", f"{ENDLESS} exact"),
-        ("role:master\nmaster_replid:two\ntitle continues:40@one,5@zero", "40 estimated"),
-        ("role:master\nmaster_replid:three\ntitle continues:90@two,30@one", "30 estimated"),
+        ("role:master\nmaster_replid:one\nmaster_repl_offset:70", "70 exact peer"),
+        ("role:master\nmaster_replid:two\nmaster_replid2:one\nmaster_repl_offset:70\nsecond_repl_offset:51", "50 exact peer"),
+        ("role:master\nmaster_replid:two\ntitle continues:one,5@zero", f"{ENDLESS} exact peer"),
+        ("role:master\nmaster_replid:two\ntitle continues:40@one,5@zero", "40 estimated peer"),
+        ("role:master\nmaster_replid:three\ntitle continues:90@two,30@one", "30 estimated peer"),
         ("role:master\nmaster_replid:two\ntitle continues:zero", "earlier answer"),
+        ("role:master\ntitle log-tail:one/30/10/3=a continues:40@one", "40 estimated peer 30/10/3=a"),
+        ("role:master\ntitle log-tail:two/30/10/3=a continues:40@one", "40 estimated peer"),
         ("role:slave\nmaster_replid:one\nmaster_repl_offset:70", "earlier answer"),
         ("", "earlier answer"),
     ],
@@ -138,7 +195,7 @@ def test_how_much_of_a_history_a_primary_has(shell, reply, expected):
     ("record", "expected"),
     [
         ("100 900 1000 0\n", "1050"),
-        ("200 900 1000 0\n", "950"),
+        ("200 900 1000 0\n", "850"),
         ("0 900 1000 0\n", "unknown"),
         ("100 900\n", "unknown"),
         ("", "unknown"),

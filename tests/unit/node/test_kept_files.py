@@ -1,6 +1,7 @@
 """Which replaced data files a node keeps, and its verdict on them (kept_files.sh, history.sh), run in real shells."""
 
 import os
+import re
 import subprocess
 from pathlib import Path
 
@@ -12,11 +13,12 @@ from topologies.servers.resp import packed
 STUBS = """
 . "$scripts/data_files.sh"; . "$scripts/kept_files.sh"
 say() { :; }; last_append_only() { echo "$AOF"; }; declared_persistence() { echo yes; }
+own_title() { :; }; whole_lines() { cat "$1"; }
 field() { sed -n "s/^$1://p"; }
 ask() {
     case $2,${4:-} in
         127.0.0.1,INFO) printf '%s\\n' $INFO ;;
-        127.0.0.1,CONFIG) printf '%s\\n' "$6" "${DISKLESS_LOAD:-disabled}" ;;
+        127.0.0.1,CONFIG) printf '%s\\n' "$6" "${PARAMETER:-disabled}" ;;
         127.0.0.1,*) echo "$4 $5" | tee -a "$DATA/asked" ;;
         silent,*) ;;
         *) [ -z "$PRIMARY" ] || { printf '%s\\n' role:master $PRIMARY; echo "title $TITLE"; } ;;
@@ -27,7 +29,7 @@ df() { echo "disk 1 1 $FREE_KB"; }
 save() { echo "$1" > "$DATA/new" && mv "$DATA/new" "$DATA/dump.rdb"; }
 sample() { # HISTORY OFFSET [NAME:VALUE]
     size=$(($(log_bytes "$DATA") - ${UNCOUNTED:-0}))
-    for pair in loading:0 rdb_saves:0 "aof_current_size:$size" ${3:-} "master_replid:$1" "master_repl_offset:$2"; do
+    for pair in loading:0 role:master rdb_saves:0 "aof_current_size:$size" ${3:-} "master_replid:$1" "master_repl_offset:$2"; do
         note_sample "${pair%:*}" "${pair#*:}"
     done
 }
@@ -51,13 +53,14 @@ def run(tmp_path):
     shared = tmp_path / "shared"
     shared.mkdir()
     (shared / "declared.conf").touch()
+    (shared / "monitor.password").touch()
     (shared / "set").write_bytes(SET)
     (shared / "del").write_bytes(packed(b"DEL", b"expired"))
 
     def run(script: str, **variables: str) -> str:
         env = {
             "PATH": os.environ["PATH"], "DATA": str(tmp_path), "scripts": str(NODE_SCRIPTS), "shared": str(shared),
-            "PORT": "1", "AOF": "no",
+            "PORT": "1", "AOF": "no", "RUN": str(tmp_path), "NOBODY_HAS": "1000000",
             "PEERS": "peer", "SHARD_PEERS": "peer", "PRIMARY": "master_replid:new", "TITLE": "", "INFO": BEFORE,
             "FREE_KB": "9000", "handed_over": "",
         }  # fmt: skip
@@ -155,22 +158,19 @@ def test_the_files_of_an_earlier_release_are_kept(run, tmp_path: Path) -> None:
 
 
 CASES = {
+    # The base has 45 bytes, and each write 50.
     "idle at the crash": ("write 2; sample old 1100", 1100, "covered"),
     "the server does not count its first base": ("write 2; UNCOUNTED=45 sample old 1100 aof_base_size:0", 1100, "covered"),
     "pings that nobody got": ("write 2; sample old 1100; sample old 1900", 1100, "covered"),
     "replicated after the last sample": ("write 2", 1100, "covered"),
-    "one write after the last sample": ("write 2", 1050, "lacking 50"),
-    "cut off for long": ("write 2; sample old 1100; sample old 1900", 1000, "lacking 100"),
-    "under way at the crash": ("write 100", 5950, "covered"),
-    "more than was under way": ("write 100", 5500, "lacking 500"),
-    "keys expired meanwhile": ("write 1; write 9 del", 1050, "covered 234"),
-    "one key expired after a ping": ("write 1; write 1 del", 1052, "covered"),
-    "a write among expiries": ("write 2; write 9 del", 1050, "lacking 284"),
+    "one write after the last sample": ("write 3", 1050, "lacking 45 old 95 200"),
+    "cut off for long": ("write 2; sample old 1100; sample old 1900", 1000, "lacking 100 old 95 95"),
+    "the last of many writes": ("write 100", 5950, "unknown 5000 old 95 5095"),
     "rewritten while cut off": ("write 2; new_log 3; sample old 1100; review_pin", 1000, "lacking 100"),
     "a sample in the middle of the sync": (
         "write 2; sample old 1100; sample old 5 master_sync_in_progress:1",
         1000,
-        "lacking 100",
+        "lacking 100 old 95 95",
     ),
 }
 
@@ -179,7 +179,7 @@ def test_lost_deletes_count_even_if_they_have_left_no_key(run, tmp_path: Path) -
     emptied = BEFORE.removesuffix(" db0:keys=1")
     run("new_log 1; write 1; review_pin; sample old 1000; write 9 del; review_pin; new_log 2", AOF="yes", INFO=emptied)
     run("review_pin", AOF="yes", INFO=AFTER, PRIMARY=branched_at(1000))
-    assert verdicts(tmp_path) == ["covered 234"]
+    assert verdicts(tmp_path) == ["lacking 234 old 95 95"]
 
 
 @pytest.mark.parametrize("case", CASES)
@@ -220,6 +220,25 @@ def test_a_primary_that_returns_is_judged_by_the_history_from_before_its_crash(r
     run("review_pin; new_log 2", AOF="yes", INFO=alone)
     run("review_pin", AOF="yes", INFO=AFTER, PRIMARY=branched_at(1000))
     assert verdicts(tmp_path) == ["covered"]
+
+
+@pytest.mark.parametrize(
+    ("meanwhile", "primary", "expected"),
+    [
+        ("write 2", "master_replid:old master_repl_offset:9000", "lacking 100 old 145 145"),
+        (":", "master_replid:old master_repl_offset:9000", "covered"),
+        ("write 2", branched_at(1000), "lacking 150 old 95 95"),
+        ("write 2", "continues:1000@old", "unknown"),
+        ("touch -d @2000 $HISTORIES/old; new_log 2; review_pin", branched_at(1050), "unknown"),
+    ],
+    ids=["the primary has gone on", "no write", "another replica was promoted", "an estimate", "a rewrite"],
+)
+def test_a_promotion_that_the_stack_does_not_know_is_judged_by_its_parent(run, meanwhile, primary, expected, tmp_path) -> None:
+    promoted = f"{BEFORE.replace(':old', ':own')} master_replid2:old second_repl_offset:1051"
+    run("new_log 1; write 1; review_pin; sample old 1000; write 1; sample old 1050", AOF="yes", INFO=REPLICA)
+    run(f'touch -d @1000 "$DATA"/appendonlydir/*.rdb; review_pin; {meanwhile}; new_log 3', AOF="yes", INFO=promoted)
+    run("review_pin", AOF="yes", INFO=AFTER, PRIMARY=primary)
+    assert verdicts(tmp_path) == [expected]
 
 
 def test_a_promoted_replica_whose_only_follower_restarts_keeps_no_files(run, tmp_path: Path) -> None:
@@ -287,7 +306,7 @@ def test_two_promotions_between_reviews_keep_a_snapshot_only_if_a_full_sync_may_
     run, meanwhile, load, expected, tmp_path
 ):
     run(f"save before; review_pin; {meanwhile}")
-    run("review_pin", INFO=TWICE_PROMOTED, DISKLESS_LOAD=load)
+    run("review_pin", INFO=TWICE_PROMOTED, PARAMETER=load)
     assert kept(tmp_path) == expected
 
 
@@ -298,11 +317,31 @@ def test_a_switchover_right_after_the_full_sync_does_not_hide_the_history(run, t
     assert verdicts(tmp_path) == ["covered"]
 
 
-@pytest.mark.parametrize(("claim", "expected"), [(1050, "covered"), (950, "lacking 300")])
-def test_pings_that_a_restarted_primary_has_not_counted_are_no_loss(run, claim: int, expected: str, tmp_path: Path) -> None:
+@pytest.mark.parametrize(("later_bytes", "expected"), [(50, "covered"), (0, "lacking 50 old 95 95")])
+def test_pings_that_a_restarted_primary_has_not_counted_are_no_loss(run, later_bytes: int, expected: str, tmp_path: Path) -> None:
     run("new_log 1; write 1; review_pin; sample old 1000; write 1; sample old 1250; new_log 2", AOF="yes")
-    run("review_pin", AOF="yes", INFO=AFTER, TITLE=f"continues:{claim}@old,7@parent")
+    title = f"log-tail:old/1000/{later_bytes}/ continues:{1000 + later_bytes}@old,7@parent"
+    run("review_pin", AOF="yes", INFO=AFTER, TITLE=title)
     assert verdicts(tmp_path) == [expected]
+
+
+@pytest.mark.parametrize(
+    ("ending", "expected"),
+    [("write 2", "old/1100/100/"), ('truncate -s 100 "$log"', "old/1000/50/"), ("pin_at_start; write 5", "old/1100/0/")],
+    ids=["crash", "truncated", "written to after a restart"],
+)
+def test_a_starting_node_shows_its_last_sample_and_what_its_log_has_after_it(run, ending: str, expected: str) -> None:
+    run(f"new_log 1; write 1; review_pin; sample old 1000; write 2; sample old 1100; {ending}", AOF="yes")
+    assert run('pin_at_start; cat "$LOG_TAIL"', AOF="yes").startswith(f"{expected}3=")
+
+
+def test_a_promoted_node_shows_where_its_log_has_left_the_former_history(run) -> None:
+    run("new_log 1; write 1; review_pin; sample old 1000; write 2", AOF="yes", INFO=REPLICA)
+    server = (
+        'own_title() { echo "title redis-topologies:shop/node-2 log-tail:x continues:y"; }; me() { echo "$4" > "$DATA/title"; }'
+    )
+    title = run(f'{server}; review_pin; cat "$DATA/title"', AOF="yes", INFO=f"role:master {branched_at(1000)} db0:keys=1")
+    assert re.fullmatch(r"title redis-topologies:shop/node-2 log-tail:old/1000/0/3=\S+ continues:y", title)
 
 
 @pytest.mark.parametrize(
@@ -394,16 +433,14 @@ def test_only_undecided_files_are_signalled(run, settled: str, expected: str, tm
         ("", "9000", "12345"),
         ("", "unknown", "12345"),
         ("345", "250", "12"),
-        ("5", "250", "14"),
-        ("", "150", "1"),
-        ("", "50", ""),
+        ("5", "250", "1234"),
+        ("", "0", "12345"),
     ],
 )
-def test_undecided_files_go_last_and_only_for_space(run, settled: str, free_kb: str, with_files: str, tmp_path: Path) -> None:
+def test_undecided_files_stay_even_on_a_full_disk(run, settled: str, free_kb: str, with_files: str, tmp_path: Path) -> None:
     make_folders(tmp_path, settled)
     run("prune_kept_files", FREE_KB=free_kb)
     assert sorted(path.parent.name for path in tmp_path.glob("kept/*/dump.rdb")) == list(with_files)
-    assert all((tmp_path / "kept" / name).is_dir() for name in set("12345") - set(settled)), "a person still learns of them"
 
 
 NEVER_SYNCED = "aof_enabled:1 total_net_repl_input_bytes:0 role:slave master_link_down_since_seconds:-1"
@@ -437,6 +474,7 @@ NOTES = {
     "its primary was promoted": (f"INFO='role:slave {branched_at(70)} db0:keys=1'; review_pin", "new keys replica 70@old"),
     "a new id that nobody has followed": (f"INFO='{UNFOLLOWED} db0:keys=1'; review_pin", "old keys 0 none"),
     "the same with other files": (f"new_log 2; INFO='{UNFOLLOWED} db0:keys=1'; review_pin", "random keys 0 none"),
+    "the same while it takes no writes": (f"new_log 2; INFO='{UNFOLLOWED}' PARAMETER=1000000; review_pin", "old keys 0 none"),
     "the same without a note": (f"rm $PINNED/note; INFO='{UNFOLLOWED} db0:keys=1'; review_pin", "random keys 0 none"),
     "the server does not answer": ("INFO=''; review_pin", "old keys 0 none"),
     "a clean stop": ("pin_at_stop", "old keys final none"),
@@ -481,30 +519,3 @@ def test_a_start_keeps_the_newest_50_records(run, tmp_path: Path) -> None:
     (histories / "59.reached").touch()
     run("pin_at_start")
     assert {path.name for path in histories.iterdir()} == {str(number) for number in range(10, 60)}
-
-
-@pytest.mark.parametrize(
-    ("kilobytes", "free_kb", "with_files"),
-    [
-        ({"a": 10, "b": 50, "c": 20}, "250", {"b", "c"}),
-        ({"a": 50, "b": 10, "c": 20}, "250", {"a", "c"}),
-        ({"a": 10, "b": 20, "c": 50}, "150", {"c"}),
-        ({"a": 10}, "150", {"a"}),
-        ({"a": 10}, "50", set()),
-        ({"a copy": 10, "b copy": 50}, "150", {"b copy"}),
-        ({}, "0", set()),
-    ],
-    ids=["the oldest", "the oldest is the largest", "two", "room for one", "no room", "renamed by a person", "none"],
-)
-def test_a_full_disk_costs_the_oldest_copy_unless_it_is_the_largest(run, kilobytes, free_kb, with_files, tmp_path) -> None:
-    (tmp_path / "dump.rdb").write_bytes(os.urandom(100_000))
-    for name, size in kilobytes.items():
-        (tmp_path / "kept" / name).mkdir(parents=True)
-        (tmp_path / "kept" / name / "dump.rdb").write_bytes(os.urandom(size * 1000))
-    log = run('say() { echo "$*"; }; cd "$DATA"; prune_kept_files', FREE_KB=free_kb)
-    assert {path.parent.name for path in tmp_path.glob("kept/*/dump.rdb")} == with_files
-    assert log.splitlines() == [
-        f"deleted the data files in {tmp_path}/kept/{name}, because only {free_kb} KB are free"
-        for name in sorted(set(kilobytes) - with_files)
-    ]
-    assert (tmp_path / "dump.rdb").exists()
