@@ -92,7 +92,8 @@ def the_advice_works(history: Sequence[Event]) -> Iterator[Finding]:
                 yield Finding("needless-loss", f"no copy was damaged, but the only way on was `{event.command}`")
             if event.passed_over:
                 yield Finding("older-copy", f"the advice was `{event.command}`, although {event.passed_over} had newer data")
-            is_damaged |= event.gives_up_data
+            has_conflicts = " kept merge " in event.command and "--overwrite" in event.text  # one side's writes must go
+            is_damaged |= event.gives_up_data or has_conflicts
             advised += [event] if event.was_advised else []
         elif isinstance(event, Recovered):
             yield from _leads_to_health(advised, event)

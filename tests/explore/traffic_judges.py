@@ -6,7 +6,7 @@ from dataclasses import replace
 from math import inf
 
 from tests.explore.history import Allowed, Audited, Event, Finding, Looked, Ran, Struck
-from tests.explore.values import wrong_keys
+from tests.explore.values import write_of, wrong_keys
 from topologies.drills.events import Operation
 from topologies.drills.judge.machine_stalls import MachineStalls
 from topologies.drills.judge.outages import Outage, WriteTimes
@@ -25,14 +25,19 @@ EXCUSED = "stalled"
 
 
 def no_value_is_wrong(history: Sequence[Event]) -> Iterator[Finding]:
-    """`kept merge` may bring back deleted keys, and a server that evicts may drop any."""
+    """`kept merge` may apply lost writes without their journal, and a server that evicts may drop any key."""
     for earlier, audit in _audits(history):
-        is_merged = any(isinstance(event, Ran) and " kept merge " in event.command for event in earlier)
+        merges = [event.command for event in earlier if isinstance(event, Ran) and " kept merge " in event.command]
+        is_merged = bool(merges)
+        has_added_missing = any("--add-missing" in command for command in merges)
         if any(isinstance(event, Struck) and (event.evicts or (is_merged and event.destroyed)) for event in earlier):
             return
         for (client, tag), (journal, found) in audit.lanes.items():
+            sent = {write.value for write in _writes(audit) if (write.client, write.lane) == (client, tag)}
+            merged = {write_of(number)[1] for number in sent - set(journal)} if is_merged else set()
             for key, text in wrong_keys(journal, found).items():
-                if not (is_merged and key.startswith(("item", "brief")) and key in found):
+                is_added = has_added_missing and key.startswith(("item", "brief")) and key in found
+                if key not in merged and not is_added:
                     yield Finding("wrong-value", f"{audit.clients[client]}:{{{tag}}}:{key} is {text}")
 
 

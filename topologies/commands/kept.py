@@ -8,9 +8,10 @@ from typing import Annotated, Any
 import typer
 
 from topologies.commands._command import JsonOption, NameOption, make_console, new_app, print_json, stack_of
-from topologies.data.copy.merge import Findings, Key
 from topologies.data.forgotten_files import ForgottenFiles, list_forgotten_files
-from topologies.data.kept_folders import delete_folder, mark_merged, merge_folder
+from topologies.data.kept_folders import Conflicts, delete_folder, mark_conflicts, mark_merged
+from topologies.data.kept_merge import Decision, Findings, merge_folder
+from topologies.data.log_commands import Key
 from topologies.docker.state.state_guard import current_access
 from topologies.docker.volumes.kept_files import KeptFiles, KeptListing, list_kept_files
 from topologies.errors import CheckFailed, ExitCode, HoldsData, InvalidInput, UsageError
@@ -19,6 +20,7 @@ from topologies.health.observing.observation import observe_stack
 from topologies.operations.saving import save_copied_keys
 from topologies.operations.standby.site import Site, answering, other_site
 from topologies.remedies import Advice, Remedy, advised
+from topologies.remedies import as_json as advice_as_json
 from topologies.stack.inventory import Access, Inventory
 from topologies.stack.lock import REPAIR
 from topologies.stack.stack import locks_of
@@ -53,7 +55,7 @@ def list_folders(context: typer.Context, stack: NameOption = None, as_json: Json
     lines = [f"{kept.name} ({format_bytes(kept.bytes)}): the files {kept.meaning}" for kept in listing.folders]
     if listing.undecided:
         lines.append(
-            f"`{Remedy.MERGE_KEPT(inventory.stack).command()}` brings the missing keys back. To give them up instead, run "
+            f"`{Remedy.MERGE_KEPT(inventory.stack).command()}` brings the lost writes back. To give them up instead, run "
             f"`{Remedy.DISCARD_KEPT(inventory.stack).command()}`"
         )
     data = {"folders": list(map(_as_data, listing.folders))}
@@ -67,12 +69,26 @@ def merge(
     stack: NameOption = None,
     dry_run: DryRun = False,
     as_json: JsonOption = False,
-    accept_loss: Annotated[bool, typer.Option("--accept-loss", help="Let a full cache evict keys to make room.")] = False,
+    add_missing: Annotated[
+        bool, typer.Option("--add-missing", help="Also add the conflicting keys that the stack lacks, and may have deleted.")
+    ] = False,
+    overwrite: Annotated[
+        bool, typer.Option("--overwrite", help="Give all conflicting keys their kept state. Needs --accept-loss.")
+    ] = False,
+    accept_loss: Annotated[
+        bool, typer.Option("--accept-loss", help="Allow --overwrite, and let a full cache evict keys to make room.")
+    ] = False,
 ) -> ExitCode:
-    """Add the keys that the stack lacks, and list those that differ. No live key is changed.
+    """Apply the lost writes to the keys that the stack has not written since: add, overwrite or delete them.
 
-    A key that was deleted on purpose since the files were kept comes back, too. The files of a standby go to the other site.
+    Keys that both sides may have written are conflicts. They are listed and stay as they are, and the exit code is then 10.
+    The files of a standby go to the other site.
     """
+    if overwrite and not (accept_loss or dry_run):
+        raise UsageError("--overwrite replaces what the stack has written since; look at --dry-run, and then add --accept-loss")
+    decision = Decision.ADD_MISSING if add_missing else Decision.NONE
+    if overwrite:
+        decision = Decision.OVERWRITE
     access = current_access(stack_of(context, stack))
     inventory, listing = access.inventory, _listing(access.inventory)
     # The newest files first: of a key that several folders have, the first one merged stays.
@@ -85,7 +101,7 @@ def merge(
             try:
                 if not kept.has_data:
                     raise InvalidInput("the node has deleted its files, because the disk was nearly full")
-                findings = merge_folder(inventory, kept, target.accepting_eviction(accept_loss), dry_run)
+                findings = merge_folder(inventory, kept, target.accepting_eviction(accept_loss), dry_run, decision)
             except InvalidInput as error:
                 is_incomplete = True
                 reports.append(_as_data(kept) | {"error": str(error)})
@@ -94,13 +110,13 @@ def merge(
             except CheckFailed as error:  # older folders must wait, or their values would win
                 done = "".join(f"{line}\n" for line in lines)
                 raise CheckFailed(f"{done}{kept.name} is not merged: ", error, _discard(inventory, [kept])) from None
-            if not dry_run and findings.missing:
-                is_incomplete = True
-            elif not dry_run:
-                save_copied_keys(target, make_console(stderr=True).print)
-                mark_merged(inventory, kept)
-            reports.append(_as_data(kept) | _findings_as_data(findings))
+            if not dry_run:
+                _record(inventory, kept, target, findings)
+                is_incomplete |= findings.needs_a_person or bool(findings.missing)
+            ways_out = _ways_out(inventory, kept, findings)
+            reports.append(_as_data(kept) | _findings_as_data(findings) | {"advice": advice_as_json(ways_out)})
             lines += _describe(kept, findings, target.inventory.stack, dry_run)
+            lines += [f"  {advice!s}" for advice in ways_out]
     data = {"target": target.inventory.stack, "dry_run": dry_run, "folders": reports}
     return _finish(inventory, listing, data, lines or ["no kept files wait for a decision"], as_json, is_incomplete)
 
@@ -131,6 +147,33 @@ def discard(
     lines = [f"{'would delete' if dry_run else 'deleted'} {kept.name}, whose files {kept.meaning}" for kept in chosen]
     data = {"dry_run": dry_run, "folders": list(map(_as_data, chosen))}
     return _finish(inventory, listing, data, lines or ["no node has kept files"], as_json, False)
+
+
+def _record(inventory: Inventory, kept: KeptFiles, target: Access, findings: Findings) -> None:
+    """Make the written keys durable, and then change the verdict."""
+    if findings.missing:  # the next merge writes them again
+        return
+    if findings.changed_keys or not findings.needs_a_person:
+        save_copied_keys(target, make_console(stderr=True).print)
+    if not findings.needs_a_person:
+        mark_merged(inventory, kept)
+    elif kept.is_undecided and (findings.changed_keys or not findings.unknown):
+        mark_conflicts(inventory, kept, Conflicts(findings.conflicts, findings.lost_commands))
+
+
+def _ways_out(inventory: Inventory, kept: KeptFiles, findings: Findings) -> list[Advice]:
+    """What a person can decide about conflicts."""
+    stack = inventory.stack
+    ways = []
+    if findings.missing_conflicts or (findings.unknown and findings.lost_commands):
+        when = "to add the keys that the stack lacks, even if your application has deleted them"
+        ways.append(Remedy.MERGE_KEPT(stack, kept.name, "--add-missing", when=when))
+    if findings.needs_a_person:
+        ways.append(Remedy.DISCARD_KEPT(stack, kept.name, when="to keep what the stack has"))
+    if findings.conflicts:
+        options = ("--overwrite", "--accept-loss")
+        ways.append(Remedy.MERGE_KEPT(stack, kept.name, *options, when="to take the kept state", gives_up="the stack's values"))
+    return ways
 
 
 def _listing(inventory: Inventory) -> KeptListing:
@@ -173,11 +216,24 @@ def _describe(kept: KeptFiles, findings: Findings, target: str, dry_run: bool) -
     added = f"{plural(len(findings.missing), 'missing key')} would be added to stack {target}"
     if not dry_run:
         added = f"{plural(len(findings.merged), 'missing key')} written and found in stack {target}"
-    lines = [f"{kept.name}: {added}, {findings.identical:,} identical, {len(findings.different):,} different"]
-    if findings.missing:
-        lines += _key_lines("missing" if dry_run else "written, but not found afterwards; run the merge again", findings.missing)
-    if findings.different:
-        lines += _key_lines("different; the stack keeps its own value", findings.different)
+    replaced = f"{len(findings.overwritten):,} overwritten, {len(findings.deleted):,} deleted"
+    lines = [f"{kept.name}: {added}, {replaced}, {findings.identical:,} identical, {plural(len(findings.conflicts), 'conflict')}"]
+    if findings.unknown:
+        lines.append(
+            f"  The merge cannot tell a lost write from one that the stack has deleted or overwritten since: {findings.unknown}. "
+            "It does not see lost deletes either."
+        )
+    missing_conflicts = set(findings.missing_conflicts)
+    lines += _key_lines("missing" if dry_run else "written, but not found afterwards; run the merge again", findings.missing)
+    lines += _key_lines("to overwrite" if dry_run else "overwritten", findings.overwritten)
+    lines += _key_lines("to delete" if dry_run else "deleted", findings.deleted)
+    lines += _key_lines("conflicts that the stack lacks, and may have deleted", findings.missing_conflicts)
+    lines += _key_lines(
+        "conflicts of which the stack keeps its own value", [key for key in findings.conflicts if key not in missing_conflicts]
+    )
+    if findings.lost_commands:
+        lines.append(f"  not merged, so repeat them if you need them: {', '.join(findings.lost_commands)}")
+    if findings.conflicts:
         where = f" on host {kept.host}" if isinstance(kept, ForgottenFiles) else ""
         lines.append(f"  the kept values are in {kept.container}:{kept.path}{where}, which `docker cp` copies and `replay` loads")
     if findings.definitions:
@@ -188,7 +244,7 @@ def _describe(kept: KeptFiles, findings: Findings, target: str, dry_run: bool) -
 def _key_lines(title: str, keys: Sequence[Key]) -> list[str]:
     shown = [f"    {_text(name)}{f' (database {database})' if database else ''}" for database, name in sorted(keys)[:KEYS_SHOWN]]
     more = [f"    and {len(keys) - KEYS_SHOWN:,} more, which --json lists"] if len(keys) > KEYS_SHOWN else []
-    return [f"  {title}:", *shown, *more]
+    return [f"  {title}:", *shown, *more] if keys else []
 
 
 def _text(name: bytes) -> str:
@@ -200,9 +256,23 @@ def _as_data(kept: KeptFiles) -> dict[str, Any]:
 
 
 def _findings_as_data(findings: Findings) -> dict[str, Any]:
-    lists = {"merged": findings.merged, "missing": findings.missing, "different": findings.different}
+    lacked = set(findings.missing_conflicts)
+    lists = {
+        "merged": findings.merged,
+        "missing": findings.missing,
+        "overwritten": findings.overwritten,
+        "deleted": findings.deleted,
+        "conflicts": findings.conflicts,
+        "different": [key for key in findings.conflicts if key not in lacked],
+    }
     keys = {title: [{"database": number, "key": _text(name)} for number, name in sorted(found)] for title, found in lists.items()}
-    return {"identical": findings.identical, **keys, "search_definitions": findings.definitions, "notes": findings.notes}
+    return {
+        "identical": findings.identical,
+        **keys,
+        "lost_commands": findings.lost_commands,
+        "search_definitions": findings.definitions,
+        "notes": [findings.unknown, *findings.notes] if findings.unknown else findings.notes,
+    }
 
 
 def _finish(

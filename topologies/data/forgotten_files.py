@@ -79,9 +79,17 @@ def archive_of(inventory: Inventory, files: ForgottenFiles) -> Iterator[bytes]:
         yield from container.get_archive(files.path)[0]
 
 
-def run_beside(inventory: Inventory, files: ForgottenFiles, script: str) -> None:
-    """Run a script in the folder that has these files. Raises Unreachable."""
-    _run(inventory, _client(inventory, files), files.volume, f"cd {shlex.quote(str(files.folder))} && {script}", writes=True)
+def run_beside(inventory: Inventory, files: ForgottenFiles, script: str) -> str:
+    """Run a script in the folder that has these files, and return its output. Raises Unreachable."""
+    in_folder = f"cd {shlex.quote(str(files.folder))} && {{ {script}; }}"
+    return _run(inventory, _client(inventory, files), files.volume, in_folder, writes=True)
+
+
+def put_beside(inventory: Inventory, files: ForgottenFiles, packed: bytes) -> None:
+    """Unpack a tar archive in the folder that has these files."""
+    client = _client(inventory, files)
+    with temporary_container(client, _helper(inventory, client, files.volume, "true", writes=True)) as container:
+        container.put_archive(str(files.folder), packed)
 
 
 def _client(inventory: Inventory, files: ForgottenFiles) -> Any:

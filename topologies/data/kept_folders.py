@@ -1,94 +1,110 @@
-"""Merges the files that a node has kept into a stack, and records or deletes them afterwards (docs/guide/kept.md)."""
+"""Reads a folder of files that a node has kept, records what a merge has left of it, and deletes it (docs/guide/kept.md)."""
 
+import json
 import shlex
 import tarfile
 import tempfile
-from collections.abc import Iterator
-from contextlib import closing, contextmanager
-from dataclasses import replace
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 
 from docker.errors import APIError
 
 from topologies.data import forgotten_files
-from topologies.data.copy.merge import Findings, Merge
-from topologies.data.copy.module_state import read_search
-from topologies.data.copy.target_readiness import require_writable
-from topologies.data.copy.target_shards import TargetConnection, connect, disconnect, find_targets
 from topologies.data.forgotten_files import ForgottenFiles
-from topologies.data.scratch_content import snapshot_file
-from topologies.data.scratch_server import DUMP_SECONDS, scratch_server
+from topologies.data.live_log import unpack_stream
+from topologies.data.log_commands import Key
+from topologies.data.lost_end import Branch
 from topologies.docker.containers.node_containers import Containers
 from topologies.docker.containers.revival import OWNER_LABEL
-from topologies.docker.containers.unpack import unpack_files
 from topologies.docker.engine.stack_engines import StackEngines
-from topologies.docker.volumes.kept_files import KeptFiles
+from topologies.docker.volumes.copy_to_volume import archive
+from topologies.docker.volumes.kept_files import KeptFiles, Verdict
 from topologies.errors import CheckFailed, NotOurs, Unreachable
-from topologies.stack.inventory import Access, Inventory, database_count
+from topologies.stack.inventory import Inventory
 
-REPLICA_SECONDS = 20
-
-
-def merge_folder(owner: Inventory, kept: KeptFiles, target: Access, dry_run: bool) -> Findings:
-    """Compare a folder of the stack `owner` with `target`, and write the missing keys unless this is a `dry_run`.
-
-    Raises InvalidInput when the files cannot be loaded, CheckFailed or Unreachable when the target cannot take the keys. Running
-    it again continues an interrupted merge, because the keys that were written are no longer missing.
-    """
-    inventory = target.inventory
-    with _downloaded(owner, kept) as folder:
-        snapshot = replace(snapshot_file(folder, kept.node, database_count(owner.parameters)), may_be_cut=True)
-        with (
-            scratch_server(inventory.stack, "kept", inventory.temporary_engine, snapshot) as scratch,
-            closing(scratch.connect(DUMP_SECONDS)) as session,
-        ):
-            shards = find_targets(target)
-            primaries = connect(target, shards)
-            try:
-                merge = Merge(session, primaries, shards)
-                findings = merge.compare()
-                if findings.missing and not dry_run:
-                    if not inventory.may_evict:
-                        merge.require_room(inventory, findings.missing)
-                    require_writable(target, shards)
-                    findings = merge.add_missing(findings, inventory.may_evict)
-                merge.add_definitions(read_search(scratch), findings, dry_run)
-                for primary in primaries.values() if not dry_run and (findings.merged or findings.definitions) else ():
-                    _await_replicas(primary)
-                return findings
-            finally:
-                disconnect(primaries)
+CONFLICTS = "conflicts.json"
+_READ_ORIGIN = 'echo "verdict $(cat verdict 2>/dev/null)"; echo "note $(cat note pinned/note 2>/dev/null | head -n 1)"'
 
 
-def _await_replicas(primary: TargetConnection) -> None:
-    """The files may be pruned after a merge, so the keys must not depend on one server."""
-    online = sum("state=online" in value for value in primary.info("replication").values())
-    if online and primary.ask("WAIT", online, REPLICA_SECONDS * 1000) < online:  # type: ignore[operator]
-        raise CheckFailed(f"the replicas of {primary.node.name} did not get the merged keys in {REPLICA_SECONDS} s")
+@dataclass(frozen=True)
+class Origin:
+    """The replication id of kept files, and where their node has found the branch. Either may be unknown."""
+
+    history: str = ""
+    branch: Branch | None = None
+
+
+@dataclass(frozen=True)
+class Conflicts:
+    """The keys, and the lost commands without keys, that a merge has left to a person."""
+
+    keys: Sequence[Key]
+    commands: Sequence[str]
+
+
+def read_origin(owner: Inventory, kept: KeptFiles) -> Origin:
+    """See `verdict_on` in topologies/node/lost_writes.sh. Before release 0.10, only the note has the history."""
+    verdict, note = (line.split()[1:] for line in _run_in(owner, kept, _READ_ORIGIN).splitlines())
+    match verdict:
+        case [_, _, history, first, last] if first.isdecimal() and last.isdecimal():
+            return Origin(history, Branch(int(first), int(last)))
+    return Origin(note[0] if note else "")
+
+
+def read_conflicts(owner: Inventory, kept: KeptFiles) -> Conflicts:
+    stored = json.loads(_run_in(owner, kept, f"cat {CONFLICTS}"))
+    return Conflicts([(database, bytes.fromhex(name)) for database, name in stored["keys"]], stored["commands"])
 
 
 def mark_merged(owner: Inventory, kept: KeptFiles) -> None:
-    """Record that a person has decided. The node may prune the folder from then on."""
-    script = "echo merged > verdict.new && mv verdict.new verdict"
-    if isinstance(kept, ForgottenFiles):
-        forgotten_files.run_beside(owner, kept, script)
-    else:
-        _run_in_own(owner, kept, f"cd {shlex.quote(kept.path)} && {script}")
+    """Record that the stack has the lost writes. The node may prune the folder from then on."""
+    _set_verdict(owner, kept, "merged")
+
+
+def mark_conflicts(owner: Inventory, kept: KeptFiles, conflicts: Conflicts) -> None:
+    """Record what is left. A later merge looks at nothing else, so it cannot bring back a merged key that was deleted since."""
+    stored = {"keys": [(database, name.hex()) for database, name in conflicts.keys], "commands": conflicts.commands}
+    packed = archive({f"{CONFLICTS}.new": json.dumps(stored)})
+    try:
+        if isinstance(kept, ForgottenFiles):
+            forgotten_files.put_beside(owner, kept, packed)
+        else:
+            _require_own(owner, kept)
+            StackEngines(owner).of(owner.node(kept.node)).api.put_archive(kept.container, kept.path, packed)
+    except APIError as error:
+        raise CheckFailed(f"the conflicts of {kept.name} cannot be recorded: {error.explanation or error}") from None
+    _run_in(owner, kept, f"[ ! -e {CONFLICTS}.new ] || mv -f {CONFLICTS}.new {CONFLICTS}")
+    _set_verdict(owner, kept, "conflicts")
+
+
+def _set_verdict(owner: Inventory, kept: KeptFiles, verdict: Verdict) -> None:
+    position = "$(cut -s -d ' ' -f 2- verdict 2>/dev/null)"
+    _run_in(owner, kept, f'echo "{verdict} {position}" > verdict.new && mv verdict.new verdict')
 
 
 def delete_folder(owner: Inventory, kept: KeptFiles) -> None:
     if isinstance(kept, ForgottenFiles):
         forgotten_files.run_beside(owner, kept, "rm -rf appendonlydir dump.rdb pinned")
     else:
-        _run_in_own(owner, kept, f"rm -rf {shlex.quote(kept.path)}")
+        _require_own(owner, kept)
+        Containers(owner).run(owner.node(kept.node), f"rm -rf {shlex.quote(kept.path)}")
 
 
-def _run_in_own(owner: Inventory, kept: KeptFiles, script: str) -> None:
-    containers, node = Containers(owner), owner.node(kept.node)
-    found = containers.inspect(node)
+def _run_in(owner: Inventory, kept: KeptFiles, script: str) -> str:
+    """Run a script in the folder that has the verdict on these files."""
+    if isinstance(kept, ForgottenFiles):
+        return forgotten_files.run_beside(owner, kept, script)
+    _require_own(owner, kept)
+    return Containers(owner).run(owner.node(kept.node), f"cd {shlex.quote(kept.path)} && {{ {script}; }}")
+
+
+def _require_own(owner: Inventory, kept: KeptFiles) -> None:
+    node = owner.node(kept.node)
+    found = Containers(owner).inspect(node)
     if found is not None and found["Config"]["Labels"].get(OWNER_LABEL) != owner.owner:
         raise NotOurs(f"the container {node.container} has another owner; nothing was changed in it")
-    containers.run(node, script)
 
 
 def _archive(owner: Inventory, kept: KeptFiles) -> Iterator[bytes]:
@@ -99,15 +115,11 @@ def _archive(owner: Inventory, kept: KeptFiles) -> Iterator[bytes]:
 
 
 @contextmanager
-def _downloaded(owner: Inventory, kept: KeptFiles) -> Iterator[Path]:
-    """A copy of the folder that only this user can read. The node's own files are never opened by a server."""
+def downloaded(owner: Inventory, kept: KeptFiles) -> Iterator[Path]:
+    """A copy of the folder, in one that only this user can read. The node's own files are never opened by a server."""
     with tempfile.TemporaryDirectory(prefix="redis-topologies-kept-") as temporary:
         try:
-            with tempfile.TemporaryFile(dir=temporary) as packed:
-                packed.writelines(_archive(owner, kept))
-                packed.seek(0)
-                with tarfile.open(fileobj=packed) as archive:
-                    unpack_files(archive, Path(temporary))
+            unpack_stream(_archive(owner, kept), Path(temporary))
         except (APIError, OSError, tarfile.TarError) as error:
             raise Unreachable(
                 f"the kept files {kept.name} cannot be copied to {tempfile.gettempdir()}, which TMPDIR chooses: {error}"

@@ -5,7 +5,8 @@ Some faults lose writes within their objectives. Where those were the drill's ow
 
 from collections.abc import Collection, Iterator
 
-from topologies.data.kept_folders import delete_folder, merge_folder
+from topologies.data.kept_folders import delete_folder
+from topologies.data.kept_merge import merge_folder
 from topologies.docker.containers.node_containers import Containers
 from topologies.docker.volumes.kept_files import KeptFiles, has_reviewed, list_kept_files
 from topologies.errors import ToolkitError
@@ -33,7 +34,7 @@ def remove_own_kept_files(access: Access, earlier: Collection[str]) -> Iterator[
             if name in earlier:
                 continue
             findings = merge_folder(access.inventory, kept, access, dry_run=True)
-            if count := len(findings.missing) + len(findings.different):
+            if count := len(findings.changed_keys) + len(findings.conflicts) + len(findings.lost_commands):
                 yield f"The kept files {name} have {plural(count, 'key')} of applications that are missing or differ; {advice}."
             else:
                 delete_folder(access.inventory, kept)

@@ -58,7 +58,7 @@ def test_a_data_folder_is_closed_to_other_users_and_its_files_are_restored_and_m
     wait_until_durable(outages.access)
     outages.run("node-1", f"mkdir -p {KEPT} && cp -r /data/appendonlydir {KEPT}")
     outages.ask("node-1", "DEL", "kept")
-    run([sys.executable, "-m", "topologies.commands", "kept", "merge", "--stack", stack.name], stack.env).ok()
+    run([sys.executable, "-m", "topologies.commands", "kept", "merge", "--add-missing", "--stack", stack.name], stack.env).ok()
     assert outages.ask("node-1", "GET", "kept") == "x"
     stack.script("down", "--data", "delete").ok()
     assert not any(disk.iterdir())
@@ -77,6 +77,6 @@ def test_files_on_a_forgotten_host_are_deleted_from_a_volume_with_the_mode_of_th
         )
         mark_merged(outages.inventory, files)
         delete_folder(outages.inventory, files)
-        outages.edit_volume(node.name, "/data", "grep -x merged verdict && [ ! -e appendonlydir ]")
+        outages.edit_volume(node.name, "/data", "grep -w ^merged verdict && [ ! -e appendonlydir ]")
     finally:
         outages.stack.container(node.name).unpause()

@@ -1,7 +1,6 @@
 """A script deletes keys, and then runs for so long that its server is replaced."""
 
 import contextlib
-import re
 
 import pytest
 
@@ -21,7 +20,7 @@ while redis.call('TIME')[1] - began < 9 do end
 """
 
 
-def test_deletes_that_a_failover_has_lost_are_reported(start):
+def test_deletes_that_a_failover_has_lost_are_reported_and_merged(start):
     stack = start({"topology": "sentinel", "sentinel": {"down_after_seconds": 2}})
     access = stack.access()
     with Link(access, access.inventory.node(primary_name(access)), timeouts=Timeouts(5, HANG_SECONDS)) as link:
@@ -31,8 +30,7 @@ def test_deletes_that_a_failover_has_lost_are_reported(start):
             link.ask("EVAL", DELETE_AND_SPIN, 0)
     stack.wait_healthy(access, HANG_SECONDS)
     assert application_client(access).dbsize() == 20000
-    # Where the last replicated write is not known exactly, they count as lost writes of any kind.
-    assert re.search("kept files .*(deletes|of writes that the stack lacks)", " ".join(stack.script("status").text.split()))
-    assert "no writes that the stack lacks" not in " ".join(command(stack, "kept", "list").text.split())
-    command(stack, "kept", "discard", "--accept-loss").ok()
+    stack.script("status").failed(10).says("of writes that the stack lacks")
+    command(stack, "kept", "merge").ok().says("20,000 deleted")
+    assert application_client(access).dbsize() == 0
     assert "kept files" not in stack.script("status").ok().text

@@ -259,11 +259,12 @@ def test_a_merge_links_series_and_adds_what_search_lacks(stack, app, source, dat
         closing(scratch.connect()) as session,
     ):
         merge = Merge(session, targets, shards)
-        findings = merge.add_missing(merge.compare())
-        merge.add_definitions(read_search(scratch), findings, dry_run=False)
+        added = merge.add(merge.compare(None).missing, may_evict=False).done
+        assert list(merge.link_series(added)) == []
+        definitions, _ = merge.add_definitions(read_search(scratch), dry_run=False)
     disconnect(targets)
-    assert len(findings.merged) == 5
-    assert findings.definitions == ["FT.CREATE docs", "FT.ALIASADD current", "FT.DICTADD slang"]
+    assert len(added) == 5
+    assert definitions == ["FT.CREATE docs", "FT.ALIASADD current", "FT.DICTADD slang"]
     for series in ("raw:{1}", "raw:{2}", "raw:{4}"):
         assert len(app.ts().info(series).rules) == 2
     data.grow(app, 60)

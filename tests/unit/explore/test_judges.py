@@ -37,6 +37,7 @@ HISTORIES = {
     "six commands": ([*[ADVISED] * 6, Recovered()], ["long-way"]),
     "a loss after a harmless accident": ([Struck("stop", harmless=True), ADVISED_LOSS], ["needless-loss"]),
     "a loss after a harmful accident": ([Struck("wipe"), Struck("stop", harmless=True), ADVISED_LOSS], []),
+    "a decision about conflicts": ([Ran("redis-topologies kept merge --stack a", 10, "--overwrite"), ADVISED_LOSS], []),
     "an older copy is advised": ([Struck("wipe"), replace(ADVISED_LOSS, passed_over="node-2")], ["older-copy"]),
     "a module answers wrongly": ([Inspected(OLD | NEW, wrong_answers=("TS.RANGE",))], ["wrong-answer"]),
     "an accident took its data": ([Struck("wipe", OLD), Inspected(NEW, wrong_answers=("TS.RANGE",))], []),

@@ -29,6 +29,7 @@ def allowed(pause=0.0, lost=0.0, at=10, until=Recovered) -> Allowed:
 
 CUT = (allowed(inf, inf, until=Returned), Returned(20 * SECOND), allowed(5, at=20))
 REVIVED = {"item:3": ("36", False)}
+MERGE = Ran("redis-topologies kept merge --stack a", 0)
 HISTORIES = {
     "nothing happens": ([audit()], []),
     "a pause without a reason": ([audit(refused=(10, 13))], ["long-pause"]),
@@ -47,7 +48,9 @@ HISTORIES = {
     "a loss long after it": ([*CUT, audit(lost=(10, 30))], ["lost-writes"]),
     "a stale value": ([audit(changed={"string": ("1", False)})], ["wrong-value"]),
     "a deleted key is back": ([audit(changed=REVIVED)], ["wrong-value"]),
-    "a merge brings it back": ([Ran("redis-topologies kept merge --stack a", 0), audit(changed=REVIVED)], []),
+    "a merge brings it back": ([MERGE, audit(changed=REVIVED)], ["wrong-value"]),
+    "a person asks for that": ([Ran(f"{MERGE.command} --add-missing", 0), audit(changed=REVIVED)], []),
+    "a merge applies a lost write": ([allowed(lost=1), MERGE, audit(lost=(3.6, 3.7), changed=REVIVED)], []),
     "the servers evict": ([Struck("fill-memory", evicts=True), audit(changed={"counter": ("1", False)})], []),
     "ok in an outage": ([allowed(9), Looked(12 * SECOND, 13 * SECOND, "ok"), audit(refused=(10, 18))], ["ok-in-an-outage"]),
     "ok as an outage ends": ([allowed(9), Looked(17 * SECOND, 19 * SECOND, "ok"), audit(refused=(10, 18))], []),

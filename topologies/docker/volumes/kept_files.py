@@ -13,7 +13,7 @@ from topologies.stack.inventory import Inventory, NodeEntry
 from topologies.util.byte_sizes import format_bytes
 from topologies.util.waiting import wait_until
 
-Verdict = Literal["lacking", "unknown", "covered", "merged"]
+Verdict = Literal["lacking", "unknown", "covered", "merged", "conflicts"]
 
 _KEPT = f"{DATA}/kept"
 _LIST_KEPT = f"""\
@@ -32,9 +32,9 @@ REVIEW_SECONDS = 5
 class KeptFiles:
     """A folder with data files that a full sync has replaced.
 
-    The stack is `lacking` about `lacking_bytes` of their writes, or has them `covered`, or a person has `merged` them. The
-    verdict is `unknown` when the node could not tell, as for all folders of release 0.4. `written_at` is the Unix time of their
-    last change, and 0 when the node has deleted them for lack of disk space.
+    The stack is `lacking` about `lacking_bytes` of their writes, or has them `covered`, or a person has `merged` them, perhaps
+    all but some `conflicts`. The verdict is `unknown` when the node could not tell, as for all folders of release 0.4.
+    `written_at` is the Unix time of their last change, and 0 when a release before 0.10 has deleted them for lack of disk space.
     """
 
     node: str
@@ -51,11 +51,11 @@ class KeptFiles:
 
     @property
     def is_undecided(self) -> bool:
-        return self.verdict in ("lacking", "unknown")
+        return self.verdict in ("lacking", "unknown", "conflicts")
 
     @property
     def has_lost_deletes(self) -> bool:
-        """No merge can apply them, and a server logs the same commands for keys that expire."""
+        """Releases before 0.10 did not tell lost deletes from those that a server logs for keys that expire."""
         return self.verdict == "covered" and self.lacking_bytes > 0
 
     @property
@@ -68,13 +68,14 @@ class KeptFiles:
         if self.has_lost_deletes:
             return (
                 f"hold about {format_bytes(self.lacking_bytes)} of deletes that the stack lacks. Unless those keys had expired, "
-                "they are back, and your application must delete them again"
+                "they are back"
             )
         return {
             "lacking": f"hold about {format_bytes(self.lacking_bytes)} of writes that the stack lacks",
             "unknown": "may hold writes that the stack lacks",
             "covered": "hold no writes that the stack lacks",
             "merged": "were merged into the stack",
+            "conflicts": "hold lost writes that conflict with the stack's data",
         }[self.verdict] + ("" if self.has_data else "; they were deleted, because the disk was nearly full")
 
 

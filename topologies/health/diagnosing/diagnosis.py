@@ -141,9 +141,8 @@ def _warnings(facts: Facts, has_problems: bool) -> Iterator[str | Message]:
         yield advised(f"{other.name} does not follow this stack", Remedy.STATUS(other.name))
     for kept in facts.kept:
         if kept.has_lost_deletes:
-            yield advised(
-                f"the kept files {kept.name} {kept.meaning}", Remedy.DISCARD_KEPT(facts.stack, kept.name, when="after that")
-            )
+            merge = Remedy.MERGE_KEPT(facts.stack, kept.name, when="to delete them again")
+            yield advised(f"the kept files {kept.name} {kept.meaning}", merge)
     yield from facts.notes
 
 

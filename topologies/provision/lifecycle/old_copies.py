@@ -112,7 +112,7 @@ def _unmerged(inventory: Inventory, host: str, engine: Any) -> tuple[Part, ...]:
         return ". It may hold writes that the stack lacks, but ", error
     if not undecided:
         return ()
-    merge = Remedy.MERGE_KEPT(inventory.stack, *(files.name for files in undecided), when="to bring the missing keys back")
+    merge = Remedy.MERGE_KEPT(inventory.stack, *(files.name for files in undecided), when="to bring the lost writes back")
     return *(f". The files {files.name} {files.meaning}" for files in undecided), merge
 
 
