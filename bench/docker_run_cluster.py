@@ -12,15 +12,13 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Any
 
-from topologies.plan.certificates import NodeCertificates, certified_names
 from topologies.plan.config_files import CONFIG, DATA, shared_files, stack_files, start_command
 from topologies.plan.nodes import Plan
 from topologies.plan.outputs import inventory
 from topologies.security.acl_rules import DATA_NODES
-from topologies.security.node_certificates import renewed
 from topologies.stack.inventory import Access, Credentials, Inventory
+from topologies.throwaway.certificates import issue_certificates
 
 PASSWORD_OF = "bench-{}"  # noqa: S105 - of throw-away nodes on loopback
 CREATE_SECONDS = 60
@@ -134,10 +132,8 @@ def blank_nodes(plan: Plan) -> Iterator[tuple[DockerRunCluster, Access]]:
     passwords = {user: PASSWORD_OF.format(user) for user in DATA_NODES}
     with removed(plan) as cluster, TemporaryDirectory() as folder:
         cluster.create_network()
-        issued: dict[str, Any] = {"ca": "", "nodes": {}}
-        if plan.spec.tls.is_on:
-            issued = renewed({"stack": plan.stack, "names": certified_names(plan)}, {})
-        files = shared_files() | stack_files(plan, passwords, NodeCertificates(issued["ca"], issued["nodes"]))
+        certificates = issue_certificates(plan)
+        files = shared_files() | stack_files(plan, passwords, certificates)
         for name, text in files.items():
             path = Path(folder) / name
             path.parent.mkdir(exist_ok=True)
@@ -149,5 +145,5 @@ def blank_nodes(plan: Plan) -> Iterator[tuple[DockerRunCluster, Access]]:
             ["--init", "--read-only", "--tmpfs", "/tmp", "--mount", mount, "--entrypoint", "sh"],  # noqa: S108
             [[plan.image, *start_command(node)[1:]] for node in plan.data_nodes],
         )
-        data = json.loads(json.dumps(inventory(plan, "", "", issued["ca"])))
+        data = json.loads(json.dumps(inventory(plan, "", "", certificates.ca)))
         yield cluster, Access(inventory=Inventory.model_validate(data), credentials=Credentials.of(passwords))

@@ -172,7 +172,10 @@ def _redis_cli(access: Access) -> Iterator[Callable[[], None]]:
         "--cluster-to", slots.node_id(target), "--cluster-slots", str(PEER_SLOTS),
     ]  # fmt: skip
     environment = {**os.environ, "REDISCLI_AUTH": access.credentials.password("admin")}
-    with subprocess.Popen(command, env=environment, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0) as process:
+    with (
+        _plain_migrate(access),
+        subprocess.Popen(command, env=environment, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0) as process,
+    ):
         said = b""
         while b"(yes/no)" not in said:
             if not (more := process.stdout and process.stdout.read(65536)):
@@ -185,6 +188,17 @@ def _redis_cli(access: Access) -> Iterator[Callable[[], None]]:
                 raise CheckFailed(f"redis-cli failed: {output.decode()[-500:]}")
 
         yield proceed
+
+
+@contextmanager
+def _plain_migrate(access: Access) -> Iterator[None]:
+    """redis-cli has MIGRATE sent to the plain port, which works only while the bus has no TLS."""
+    with Fleet(access) as fleet:
+        for link in fleet.links.values():
+            link.ask("CONFIG", "SET", "tls-cluster", "no")
+        yield
+        for link in fleet.links.values():
+            link.ask("CONFIG", "SET", "tls-cluster", "yes")
 
 
 def _arrived_keys(access: Access, expected_slots: int) -> int:

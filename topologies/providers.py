@@ -161,6 +161,27 @@ class CertificatesProvider(_Provider):
         return UpdateResult(outs=renewed(_news, _olds))
 
 
+class BusCertificateProvider(_Provider):
+    """The certificate on the bus of a cluster without `tls`; see `security/bus_certificate.py`. Inputs: `stack`, `rotation`."""
+
+    def create(self, props: dict[str, Any]) -> CreateResult:
+        return CreateResult(id_=f"bus-certificate-{props['stack']}", outs=_bus_certificate(props, {}))
+
+    def diff(self, _id: str, _olds: dict[str, Any], _news: dict[str, Any]) -> DiffResult:
+        if not _news.get("rotation"):  # spares every `up` the import of `cryptography`
+            return DiffResult(changes=False)
+        return DiffResult(changes=_bus_certificate(_news, _olds)["file"] != _olds["file"])
+
+    def update(self, _id: str, _olds: dict[str, Any], _news: dict[str, Any]) -> UpdateResult:
+        return UpdateResult(outs=_bus_certificate(_news, _olds))
+
+
+def _bus_certificate(props: dict[str, Any], known: dict[str, Any]) -> dict[str, Any]:
+    from topologies.security.bus_certificate import bus_certificate  # noqa: PLC0415
+
+    return bus_certificate(props.get("rotation"), known)
+
+
 class FilesProvider(_Provider):
     """Copies the configuration files to their volume; see `provision/resources/config_volume.py`.
 

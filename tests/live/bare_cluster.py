@@ -66,7 +66,9 @@ def bare_cluster(parameters: str, version: str = "9.1", engine: str = "valkey", 
             for port in [ports[node.name]]
         )
         credentials = Credentials.of(dict.fromkeys(USERS, PASSWORD))
-        access = Access(inventory=inventory.model_copy(update={"nodes": nodes}), credentials=credentials)
+        without_tls = {name: value for name, value in inventory.parameters["data"].items() if not name.startswith("tls-")}
+        inventory = inventory.model_copy(update={"nodes": nodes, "parameters": {**inventory.parameters, "data": without_tls}})
+        access = Access(inventory=inventory, credentials=credentials)
         form(access)
         yield access
     finally:

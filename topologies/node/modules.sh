@@ -12,7 +12,6 @@ is_declared() {
 # What the server's command line needs. During an upgrade, a container with the former image may lack a declared module.
 module_arguments() {
     local path arguments
-    bus_arguments
     { declared_modules; modules_by_hand; } | while read -r path arguments; do
         # So that DUMP, and with it every move of slots, keeps compaction rules (topologies/spec/modules/known.py).
         case $path in *timeseries.so) arguments="$arguments DEUBG_FORCE_RULE_DUMP enable" ;; esac
@@ -22,16 +21,6 @@ module_arguments() {
             say "there is no module $path" >&2
         fi
     done
-}
-
-# From Redis 8.12 on, a cluster does not start with a bus without TLS unless this option says so, and older servers reject the option.
-# So the program itself is searched for it. The bus is reachable only in the stack's own network.
-bus_arguments() {
-    local option=cluster-bus-port-protected-mode
-    [ "$TOPOLOGY" = cluster ] || return 0
-    if ! grep -q "^$option " "$shared/declared.conf" && grep -qF "$option" "$(server_binary)"; then
-        echo "--$option no"
-    fi
 }
 
 modules_by_hand() {

@@ -11,10 +11,14 @@ LOOPBACK = "127.0.0.1"
 
 @dataclass(frozen=True)
 class NodeCertificates:
-    """`ca` are the trusted certificates, `nodes` the certificate of each node with its private key; all in PEM form."""
+    """`ca` are the trusted certificates, `nodes` the certificate of each node with its private key; all in PEM form.
+
+    A cluster without `tls` has only `bus`, the file that all its nodes share (`security/bus_certificate.py`).
+    """
 
     ca: str = ""
     nodes: Mapping[str, str] = field(default_factory=dict)
+    bus: str = field(default="", repr=False)
 
 
 NO_CERTIFICATES = NodeCertificates()

@@ -14,7 +14,7 @@ from topologies.security.acl_rules import data_node_rules, sentinel_rules
 from topologies.security.password_generations import password_hash
 from topologies.spec.default_objectives import failover_bound_seconds, policy_of
 from topologies.spec.fields.stack import Spec
-from topologies.spec.ports_and_subnets import BUS_PORT
+from topologies.spec.ports_and_subnets import BUS_PORT, MIGRATE_PORT
 from topologies.spec.user_names import APPLICATION_USER, DEFAULT_USER
 
 CONFIG = "/config"
@@ -26,11 +26,28 @@ CA_FILE = "ca.crt"
 TLS_ARGUMENT = "tls"
 CERTIFICATE_FILE = "tls.pem"
 """In the folder of each node: its certificate and its private key."""
+BUS_FILE = "data/bus.pem"
+BUS_LISTENER = {
+    "tls-cert-file": f"{CONFIG}/{BUS_FILE}",
+    "tls-key-file": f"{CONFIG}/{BUS_FILE}",
+    "tls-ca-cert-file": f"{CONFIG}/{BUS_FILE}",
+    "tls-auth-clients": "yes",
+    "tls-port": str(MIGRATE_PORT),
+}
+BUS_PROTOCOLS = {"tls-cluster": "yes", "tls-replication": "no"}
+BUS_ANNOUNCEMENT = {"cluster-announce-tls-port": "0"}
+"""With 0, Redis 7.0 announces only its plain port, from which its replicas then copy. Later servers announce both ports, and
+modules such as Search reach other shards at the one with TLS."""
 
 
 def trusted_certificates(kind: Kind) -> str:
     """The path of the CA file for a kind of node."""
     return f"{CONFIG}/{kind}/{CA_FILE}"
+
+
+def bus_parameters(spec: Spec) -> dict[str, str]:
+    """Further parameters of a cluster without `tls`, in an order in which a running server accepts them one by one."""
+    return BUS_LISTENER | BUS_PROTOCOLS | BUS_ANNOUNCEMENT if spec.has_bus_certificate else {}
 
 
 def _quoted(value: str) -> str:
@@ -50,9 +67,8 @@ def _data_conf(plan: Plan, passwords: Mapping[str, str]) -> str:
     }
     if plan.spec.topology == "cluster":
         own["cluster-config-file"] = "nodes.conf"
-        if plan.spec.tls.is_on or plan.spec.announces_published_ports:
-            own["cluster-port"] = str(BUS_PORT)  # else it would follow the port for clients
-    return as_file(own | data_node_parameters(plan.spec) | _encryption(plan.spec, "data"))
+        own["cluster-port"] = str(BUS_PORT)  # else it would follow the port for clients
+    return as_file(own | data_node_parameters(plan.spec) | _encryption(plan.spec, "data") | bus_parameters(plan.spec))
 
 
 def as_file(values: Mapping[str, str]) -> str:
@@ -171,6 +187,8 @@ def stack_files(
     if certificates.ca:
         files |= {f"{node.name}/{CERTIFICATE_FILE}": certificates.nodes[node.name] for node in (*plan.nodes, *plan.surge)}
         files |= {f"{kind}/{CA_FILE}": certificates.ca for kind in {node.kind for node in plan.nodes}}
+    if certificates.bus:
+        files[BUS_FILE] = certificates.bus
     return files
 
 

@@ -12,7 +12,7 @@ from topologies.plan.addresses import Addressing, addressing_of
 from topologies.plan.memory import SENTINEL_CONTAINER_LIMIT, container_limit
 from topologies.plan.placement import Place, place_nodes
 from topologies.plan.stop_order import stop_order
-from topologies.spec.engine_candidates import built_image
+from topologies.spec.engine_candidates import built_image, official_image
 from topologies.spec.engine_versions import release
 from topologies.spec.fields.stack import LimitsSpec, Spec
 from topologies.spec.host_names import LOCAL_HOST
@@ -231,7 +231,10 @@ def _tried_settings_label(spec: Spec) -> dict[str, str]:
     if spec.limits.processes > DEFAULT_LIMITS.processes:
         raised.append(spec.limits.processes)
     recent_eviction = [spec.memory.eviction] if spec.memory.eviction.endswith("-lrm") else []
-    by_image = (*(spec.engine.modules or ()), *recent_eviction)
+    server = release(spec.engine.name, spec.engine.version)
+    may_lack_tls = image_of(spec) not in (official_image(server), built_image(server))
+    bus = ["tls-cluster"] if spec.has_bus_certificate and may_lack_tls else []
+    by_image = (*(spec.engine.modules or ()), *recent_eviction, *bus)
     if not (spec.parameters or spec.users or raised or by_image):
         return {}
     more = (*raised, *((sorted(spec.users.items()),) if spec.users else ()))

@@ -6,6 +6,7 @@ from functools import partial
 from typing import Any, get_args
 from urllib.parse import quote
 
+from topologies.plan.config_files import bus_parameters
 from topologies.plan.endpoints import planned_endpoints
 from topologies.plan.nodes import Plan, PlannedNode
 from topologies.plan.redis_conf_parameters import data_node_parameters, sentinel_parameters, tls_parameters
@@ -102,7 +103,7 @@ def inventory(
         if spec.topology == "cluster"
         else None,
         "parameters": {
-            "data": data_node_parameters(spec) | tls_parameters(spec, "data"),
+            "data": data_node_parameters(spec) | tls_parameters(spec, "data") | bus_parameters(spec),
             "sentinel": sentinel_parameters(spec),
         },
         "users": {"data": data_node_rules(spec), "sentinel": sentinel_rules(spec)},

@@ -78,7 +78,7 @@ def tls_parameters(spec: Spec, kind: Kind) -> dict[str, str]:
         **({} if spec.tls.accepts_plaintext else {"port": "0"}),
         "tls-auth-clients": "no",
         "tls-replication": links,
-        **({"tls-cluster": links} if spec.topology == "cluster" else {}),
+        **({"tls-cluster": "yes"} if spec.topology == "cluster" else {}),
     }
 
 

@@ -37,7 +37,7 @@ class Authority:
 
 def new_authority(stack: str, now: datetime | None = None) -> Authority:
     """An authority for one stack alone. Servers trust every client with a certificate from it, so no two stacks share one."""
-    key, name = ec.generate_private_key(ec.SECP256R1()), _name(f"redis-topologies {stack}")
+    key, name = ec.generate_private_key(ec.SECP256R1()), common_name(f"redis-topologies {stack}")
     usage = x509.KeyUsage(
         digital_signature=False, content_commitment=False, key_encipherment=False, data_encipherment=False, key_agreement=False,
         key_cert_sign=True, crl_sign=True, encipher_only=False, decipher_only=False,
@@ -48,7 +48,7 @@ def new_authority(stack: str, now: datetime | None = None) -> Authority:
         .add_extension(usage, critical=True)
         .sign(key, hashes.SHA256())
     )
-    return Authority(_pem(certificate), _key_pem(key))
+    return Authority(certificate_pem(certificate), key_pem(key))
 
 
 def issue(authority: Authority, name: str, reached_as: Iterable[str], now: datetime | None = None) -> str:
@@ -60,7 +60,7 @@ def issue(authority: Authority, name: str, reached_as: Iterable[str], now: datet
     )  # fmt: skip
     signing_key = serialization.load_pem_private_key(authority.key.encode(), password=None)
     certificate = (
-        _builder(_name(name), issuer.subject, key.public_key(), NODE_LIFE, now, until=issuer.not_valid_after_utc)
+        _builder(common_name(name), issuer.subject, key.public_key(), NODE_LIFE, now, until=issuer.not_valid_after_utc)
         .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
         .add_extension(usage, critical=True)
         # Nodes are servers for clients, and clients of each other.
@@ -69,7 +69,7 @@ def issue(authority: Authority, name: str, reached_as: Iterable[str], now: datet
         .add_extension(_key_identifier(issuer), critical=False)
         .sign(signing_key, None if isinstance(signing_key, WITHOUT_HASH) else hashes.SHA256())  # type: ignore[arg-type]
     )
-    return _pem(certificate) + authority.certificates + _key_pem(key)
+    return certificate_pem(certificate) + authority.certificates + key_pem(key)
 
 
 def expiry(pem: str) -> datetime:
@@ -166,7 +166,7 @@ def _key_identifier(issuer: x509.Certificate) -> x509.AuthorityKeyIdentifier:
     return x509.AuthorityKeyIdentifier.from_issuer_subject_key_identifier(known)
 
 
-def _name(text: str) -> x509.Name:
+def common_name(text: str) -> x509.Name:
     return x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, text)])
 
 
@@ -177,9 +177,9 @@ def _general_name(text: str) -> x509.GeneralName:
         return x509.DNSName(text)
 
 
-def _pem(certificate: x509.Certificate) -> str:
+def certificate_pem(certificate: x509.Certificate) -> str:
     return certificate.public_bytes(serialization.Encoding.PEM).decode()
 
 
-def _key_pem(key: ec.EllipticCurvePrivateKey) -> str:
+def key_pem(key: ec.EllipticCurvePrivateKey) -> str:
     return key.private_bytes(serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()).decode()

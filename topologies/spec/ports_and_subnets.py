@@ -10,6 +10,9 @@ DATA_PORT = 6379
 BUS_PORT = 16379
 SENTINEL_PORT = 26379
 """These accept plaintext. TLS has the next port, 6380 or 26380."""
+MIGRATE_PORT = 16380
+"""With TLS on the bus, MIGRATE and the requests of modules to other shards use TLS too. In a cluster without `tls`, nodes receive
+them on this port, which is not published, and which demands the certificate of the bus."""
 
 INDEX_COUNT = 64
 DEFAULT_SUBNETS = "10.213.0.0/18"

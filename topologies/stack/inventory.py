@@ -13,6 +13,7 @@ from topologies.errors import InvalidInput, Unreachable, UsageError
 from topologies.remedies import Remedy, advised
 from topologies.spec.data_parameters import changes_data
 from topologies.spec.host_names import LOCAL_HOST
+from topologies.spec.ports_and_subnets import MIGRATE_PORT
 from topologies.stack.consent import has_consent
 from topologies.stack.endpoint_entry import EndpointEntry
 
@@ -248,6 +249,15 @@ class Inventory(_Frozen):
     def announced_host(self, node: NodeEntry) -> str:
         """The name or address to which a cluster or a sentinel sends the clients of a node."""
         return node.host if self.announces_hosts else self.announced_name or node.address
+
+    @property
+    def has_bus_certificate(self) -> bool:
+        """Whether only the cluster bus has TLS. A cluster that release 0.9.0 or an earlier one has deployed has none there."""
+        return not self.tls and self.parameters.get("data", {}).get("tls-cluster") == "yes"
+
+    def migrate_port(self, node: NodeEntry) -> int:
+        """The port to which other nodes send MIGRATE for `node`."""
+        return MIGRATE_PORT if self.has_bus_certificate else node.port
 
     @property
     def has_password_only_login(self) -> bool:

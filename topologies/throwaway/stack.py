@@ -25,7 +25,7 @@ from topologies.endpoint.container import endpoint_description
 from topologies.endpoint.files import endpoint_files
 from topologies.errors import CheckFailed, Unreachable
 from topologies.plan import outputs
-from topologies.plan.certificates import NO_CERTIFICATES, NodeCertificates, certified_names
+from topologies.plan.certificates import NodeCertificates
 from topologies.plan.config_files import CONFIG, shared_files, stack_files
 from topologies.plan.endpoints import planned_endpoints
 from topologies.plan.nodes import CLIENT_IMAGE, Plan, make_plan
@@ -124,7 +124,7 @@ def _start(client: Any, pool: Executor, plan: Plan, held: ExitStack) -> Throwawa
 
     Primaries start first: in a cluster they refuse writes for two seconds, and the remaining work fits into that time.
     """
-    secrets = _new_secrets(plan)
+    new_secrets = pool.submit(_new_secrets, plan)  # certificates take as long as Docker needs for the first containers
     # Pulumi's provider ignores `pids`, so a deployed endpoint has no such limit, and one here would count as drift.
     endpoints = [replace(endpoint_description(plan, entry), pids=None) for entry in planned_endpoints(plan)]
     containers = [leased(found) for found in (*(node_description(plan, node) for node in plan.nodes), *endpoints)]
@@ -132,7 +132,7 @@ def _start(client: Any, pool: Executor, plan: Plan, held: ExitStack) -> Throwawa
     first = [container for container in containers if container.name in {node.container for node in plan.primaries[:AT_ONCE]}]
 
     _finish(pool.submit(client.api.create_volume, name, labels=dict(labels)) for name, labels in volumes.items())
-    files = pool.submit(_write_files, client, plan, secrets)
+    files = pool.submit(lambda: _write_files(client, plan, new_secrets.result()))
     tunnel = pool.submit(held.enter_context, tunnel_to(plan.stack) if is_engine_remote() else nullcontext())
 
     def start(container: ContainerDescription) -> None:
@@ -146,6 +146,7 @@ def _start(client: Any, pool: Executor, plan: Plan, held: ExitStack) -> Throwawa
     from topologies.throwaway.ready import make_ready  # noqa: PLC0415 - slow, so it loads while Docker works
 
     _finish([lease, tunnel, *others])
+    secrets = new_secrets.result()
     image_id = client.api.inspect_image(plan.image)["Id"]
     observation = make_ready(_access(plan, secrets, image_id, ""))
     version = " ".join(sorted({node.info.version for node in observation.nodes if node.info}))
@@ -159,10 +160,8 @@ def _finish(jobs: Iterable[Future[Any]]) -> None:
 
 
 def _new_secrets(plan: Plan) -> _Secrets:
-    made, certificates = credentials(user_names(plan.spec), {}, {}), NO_CERTIFICATES
-    if plan.spec.tls.is_on:
-        certificates = NodeCertificates(*issue_certificates(plan.stack, certified_names(plan)))
-    return _Secrets(made["passwords"], made["logins"], certificates)
+    made = credentials(user_names(plan.spec), {}, {})
+    return _Secrets(made["passwords"], made["logins"], issue_certificates(plan))
 
 
 def _write_files(client: Any, plan: Plan, secrets: _Secrets) -> None:

@@ -13,6 +13,7 @@ from topologies.servers.replies import (
     cluster_nodes,
     cluster_shards,
     info_fields,
+    pairs,
     slot_total,
     text,
     uncovered,
@@ -53,6 +54,13 @@ def test_it_knows_all_nodes_of_the_stack_and_no_stranger(data_node: Subject, inv
     known = {(node.address, node.port) for node in view(data_node)}
     assert known == {(entry.address, entry.port) for entry in inventory.data_nodes}
     assert not [node for node in view(data_node) if node.in_handshake]
+
+
+def test_the_cluster_bus_accepts_only_nodes_with_a_certificate(data_node: Subject, inventory: Inventory) -> None:
+    # With TLS, the bus demands a certificate whatever `tls-auth-clients` says.
+    has_tls = pairs(data_node.ask("CONFIG", "GET", "tls-cluster")).get("tls-cluster") == "yes"
+    remedy = Remedy.UP(inventory.stack).command()
+    assert has_tls, f"any container in the stack's network can join the cluster and delete its keys; `{remedy}` prevents that"
 
 
 def test_it_sees_no_node_failing_or_disconnected(data_node: Subject) -> None:

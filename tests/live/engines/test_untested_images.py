@@ -31,12 +31,16 @@ for word; do
     esac
 done
 in_cluster='cluster-enabled "?yes|^cluster-announce-bus-port'
-if [ "$is_open" != no ] && { echo "$*"; cat -- "$1" 2>/dev/null; } | grep -qE "$in_cluster"; then
+has_tls() { sed -n 's/^include //p' -- "$1" 2>/dev/null | xargs -r cat | grep -qx 'tls-cluster yes'; }
+if [ "$is_open" != no ] && ! has_tls "$1" && { echo "$*"; cat -- "$1" 2>/dev/null; } | grep -qE "$in_cluster"; then
     echo "the bus is not authenticated"; exit 1
 fi
 """
 """As Redis 8.12 does. The server that it wraps rejects the option, as all older ones do."""
 REJECTS_A_NODE_LINE = "! grep -qs -- '^proc-title-template' \"$1\" || { echo 'Bad directive proc-title-template'; exit 1; }"
+HAS_NO_TLS = (
+    "! sed -n 's/^include //p' -- \"$1\" 2>/dev/null | xargs -r cat | grep -q ^tls- || { echo 'Bad directive tls-port'; exit 1; }"
+)
 HAS_NO_SENTINEL = "[ \"${2:-}\" != --sentinel ] || { echo 'no such mode'; exit 1; }"
 IGNORES_HELLOS = '[ "${2:-}" != --sentinel ] || set -- "$@" --rename-command PUBLISH HELLO-OF-TEST'
 """A sentinel then believes only the hellos that it reads on the data nodes. Valkey 9.1.5 believes fewer than 9.1.2."""
@@ -66,7 +70,9 @@ def trial_of(image, **fields):
     return refusal(engine(), make_plan(spec, "t-trial", addressing(7)))
 
 
-@pytest.mark.parametrize(("topology", "tls"), [("standalone", "off"), ("sentinel", "required"), ("cluster", "required")])
+@pytest.mark.parametrize(
+    ("topology", "tls"), [("standalone", "off"), ("sentinel", "required"), ("cluster", "required"), ("cluster", "off")]
+)
 def test_a_tested_image_passes_the_trial(topology, tls):
     build_image("redis-8.8")
     assert trial_of("redis-topologies/node:redis-8.8", topology=topology, tls=tls) is None
@@ -76,6 +82,12 @@ def test_the_trial_starts_a_sentinel_too():
     with stand_in("no-sentinel", HAS_NO_SENTINEL) as image:
         assert trial_of(image, topology="replication") is None
         assert "does not start as a sentinel: no such mode" in trial_of(image, topology="sentinel")
+
+
+def test_a_server_without_tls_is_refused_for_a_cluster():
+    with stand_in("no-tls", HAS_NO_TLS) as image:
+        assert trial_of(image, topology="replication") is None
+        assert "Bad directive tls-port" in trial_of(image, topology="cluster")
 
 
 def test_the_commands_of_modules_are_read_from_a_server_that_protects_its_bus(monkeypatch, tmp_path):

@@ -118,7 +118,7 @@ class TestLargestWithTls:
         ledger = fill(access, "before")
         largest.script("backup", "create").ok()
         later = fill(access, "later")
-        largest.script("restore", "--replace").ok()
+        largest.script("restore", "--accept-loss").ok()
         assert lost(access, ledger) == []
         assert lost(access, later) == list(later.acknowledged)
 

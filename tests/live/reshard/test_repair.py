@@ -68,7 +68,7 @@ def migrate(access: Access, fleet: Fleet, source: str, target: str, slot: int, c
     if keys:
         entry = access.inventory.node(target)
         login = ("AUTH2", "admin", access.credentials.password("admin"))
-        order(fleet, source, "MIGRATE", entry.address, entry.port, "", 0, 1000, *login, "KEYS", *keys)
+        order(fleet, source, "MIGRATE", entry.address, access.inventory.migrate_port(entry), "", 0, 1000, *login, "KEYS", *keys)
     return len(keys)
 
 

@@ -174,6 +174,7 @@ def test_whatever_the_toolkit_writes_is_known_to_the_server_and_not_for_users(na
     assert {parameter for parameter in written if known.find(parameter) is None} == set()
     open_to_users = {"maxmemory-clients", "proto-max-bulk-len"}  # specs of earlier releases may set them
     open_to_users |= {"crash-memcheck-enabled"} if topology in ("sentinel", "cluster") else set()
+    written = {parameter for parameter in written if not parameter.startswith("tls-")}  # refused by their prefix
     assert {p for p in written if p not in OWNED and known.aliases.get(p, p) not in OWNED} == open_to_users
 
 

@@ -22,21 +22,6 @@ SYNC_DELAY, NEVER_SECONDS = "repl-diskless-sync-delay", "1000000"
 WITHHOLDING = (SYNC_DELAY, "repl-diskless-sync", "repl-diskless-sync-max-replicas")
 """A blank cluster node delays every full sync with these parameters until it has a place (topologies/node/blank_member.sh)."""
 
-WITHOUT_TLS = {
-    "tls-cluster": "no",
-    "tls-replication": "no",
-    "tls-port": "0",
-    "cluster-announce-tls-port": "0",
-    "tls-auth-clients": "yes",
-    "tls-cert-file": "",
-    "tls-key-file": "",
-    "tls-ca-cert-file": "",
-}
-"""A cluster switches to TLS before its first node is replaced, so an update that fails leaves it switched.
-
-They are set back in this order, because a server needs its certificate for as long as it uses TLS.
-"""
-
 EVENTS = "notify-keyspace-events"
 ALL_EVENTS = "g$lshzxetd"
 
@@ -46,8 +31,6 @@ def expected_parameters(inventory: Inventory) -> dict[str, str]:
     defaults = dict(undeclared(inventory.engine.name, inventory.declared.engine.version))
     if inventory.topology == "cluster":
         defaults.pop("databases", None)  # a node of a cluster replaces this value at its start
-        if not inventory.tls:
-            defaults.update(WITHOUT_TLS)
     return {**defaults, **inventory.parameters.get("data", {})}
 
 

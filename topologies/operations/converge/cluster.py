@@ -182,7 +182,7 @@ def _assign(members: _Members) -> Iterator[Action]:
 def _node_timeouts(members: _Members, overdue: Overdue) -> Iterator[Action]:
     """Adjust cluster-node-timeout while a cluster forms, and restore the declared value afterwards.
 
-    It is raised during the handshakes of a large TLS cluster, and lowered while an empty cluster's primaries wait to accept
+    It is raised during the TLS handshakes of a large cluster, and lowered while an empty cluster's primaries wait to accept
     clients.
     """
     if members.inventory.cluster is None:
@@ -192,7 +192,7 @@ def _node_timeouts(members: _Members, overdue: Overdue) -> Iterator[Action]:
     young = any(state.info is None or state.info.uptime_seconds < START_SECONDS for state in members.states.values())
     hurry = SETTLE in overdue and not members.keys and not members.silent and not young
     raised = MEETING_MS_PER_LINK * len(members.entries) ** 2
-    is_meeting = members.inventory.tls and raised > declared and _is_meeting(members, raised)
+    is_meeting = raised > declared and _is_meeting(members, raised)
     for name, view in members.views.items():
         waiting = hurry and bool(view.slots) and not view.state_ok
         wanted = raised if is_meeting else hurried if waiting else declared

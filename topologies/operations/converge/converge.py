@@ -18,6 +18,7 @@ from topologies.health.observing.observation import Observation, observe_fleet
 from topologies.operations.converge.actions import CONFIRMED, Action, Addresses, Decision, Overdue, Wait, act, decision
 from topologies.operations.converge.closed_nodes import align_replicas
 from topologies.operations.converge.cluster import decide_cluster
+from topologies.operations.converge.cluster_bus import ClusterBus
 from topologies.operations.converge.encryption import switch_encryption
 from topologies.operations.converge.endpoints import await_endpoints
 from topologies.operations.converge.forgotten_nodes import ForgottenNodes
@@ -192,11 +193,13 @@ def reach_shape(
     is_placed = False
     worked_at = started
     forgotten = ForgottenNodes()
+    bus = ClusterBus(fleet, inventory, report)
     while True:
         observation = _with_copy_ages(observe_fleet(fleet, inventory), inventory)
         observation = with_missing_keys(fleet, observation, inventory)
         refuse_strangers(observation)
         check(observation, inventory)
+        bus.protect_answering(observation)
         align_replicas(access, observation, report)
         step = decide(observation, inventory, overdue, gone)
         is_done = not forgotten.may_be_dropped(observation) and step.is_done

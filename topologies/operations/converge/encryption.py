@@ -2,7 +2,7 @@
 
 New ports are opened first. Then all nodes change the protocol among themselves at the same moment: open connections go on, and
 each new one is made the new way. Ports that are not declared any more are closed last, with the other parameters
-(`parameters.py`).
+(`parameters.py`). A cluster without `tls` has TLS on its bus alone: see `cluster_bus.py`.
 """
 
 import time
@@ -11,11 +11,13 @@ from collections.abc import Callable, Iterable, Mapping
 from topologies.docker.containers.node_containers import Containers
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
 from topologies.health.observing.parameters import live_values
+from topologies.operations.converge.cluster_bus import ClusterBus
 from topologies.plan.config_files import CERTIFICATE_FILE, CONFIG, trusted_certificates
 from topologies.servers.connect import is_redis_at
 from topologies.servers.node_connections import Fleet, Link, endpoint, plain_endpoint
 from topologies.servers.replies import Replication, Reply, role
 from topologies.servers.tls_handshake import fingerprint_at
+from topologies.spec.ports_and_subnets import MIGRATE_PORT
 from topologies.stack.inventory import Access, Inventory, NodeEntry
 from topologies.util.progress import Report
 from topologies.util.waiting import Deadline
@@ -44,6 +46,8 @@ def switch_encryption(access: Access, fleet: Fleet, report: Report, is_other_tru
     have changed since the sentinels started.
     """
     inventory = access.inventory
+    if inventory.topology == "cluster" and not inventory.tls:
+        return ClusterBus(fleet, inventory, report).protect()
     declared = {name: inventory.parameters["data"].get(name, "no") for name in LINK_PARAMETERS}
     names = [node.name for node in inventory.data_nodes if node.name in fleet.links]
     live = {
@@ -58,8 +62,7 @@ def switch_encryption(access: Access, fleet: Fleet, report: Report, is_other_tru
     changing = [name for name, values in live.items() if any(values.get(key, "no") != wanted for key, wanted in declared.items())]
     if changing:
         wanted = [word for pair in declared.items() if pair[0] in live[changing[0]] for word in pair]
-        _all(fleet, changing, lambda link: link.ask("CONFIG", "SET", *wanted))
-        _all(fleet, changing, lambda link: _announce(link, inventory, live[link.node.name]))
+        _all(fleet, changing, lambda link: link.ask("CONFIG", "SET", *wanted, *_announced_port(inventory, link.node)))
         protocol = "TLS" if declared["tls-replication"] == "yes" else "plaintext"
         report(f"nodes use {protocol} among themselves")
     if inventory.tls:
@@ -70,9 +73,9 @@ def switch_encryption(access: Access, fleet: Fleet, report: Report, is_other_tru
 
 
 def _ports_to_open(node: NodeEntry, live: Mapping[str, str]) -> dict[str, str]:
-    """Declared ports that a server does not listen on."""
+    """Declared ports that a server does not listen on. The port for MIGRATE gives way to the one for all clients."""
     declared = {"port": node.plain_port, "tls-port": node.tls_port}
-    return {name: str(port) for name, port in declared.items() if port and live.get(name) == "0"}
+    return {name: str(port) for name, port in declared.items() if port and live.get(name) in ("0", str(MIGRATE_PORT))}
 
 
 def _words(closed: Mapping[str, Mapping[str, str]]) -> str:
@@ -93,14 +96,9 @@ def _read_certificate_again(link: Link) -> None:
         link.close()  # only a new connection shows the new certificate
 
 
-def _announce(link: Link, inventory: Inventory, live: Mapping[str, str]) -> None:
-    """A node tells the others its ports anew only when one of them changes."""
-    if inventory.topology == "cluster":
-        port = link.node.tls_port or live["tls-port"]
-        link.ask("CONFIG", "SET", "cluster-announce-tls-port", 0)
-        link.ask("CONFIG", "SET", "cluster-announce-tls-port", port)
-    else:
-        link.ask("CONFIG", "SET", "replica-announce-port", link.node.port)
+def _announced_port(inventory: Inventory, node: NodeEntry) -> tuple[str, int]:
+    """The parameter with the port at which the others reach a node with the declared protocol, and its value."""
+    return "cluster-announce-tls-port" if inventory.topology == "cluster" else "replica-announce-port", node.port
 
 
 def _all(fleet: Fleet, names: Iterable[str], do: Callable[[Link], object]) -> None:

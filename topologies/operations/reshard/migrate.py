@@ -62,4 +62,5 @@ def migrate_command(access: Access, target: NodeEntry, batch: KeyBatch, replace:
     options: RawCommand = ("REPLACE",) if replace else ()
     if copy:
         options += ("COPY",)
-    return ("MIGRATE", target.address, target.port, "", batch.database, milliseconds, *options, *login, "KEYS", *batch.keys)
+    port = access.inventory.migrate_port(target)
+    return ("MIGRATE", target.address, port, "", batch.database, milliseconds, *options, *login, "KEYS", *batch.keys)

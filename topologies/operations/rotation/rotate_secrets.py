@@ -85,6 +85,8 @@ def revoke_expired(stack: Stack, report: Report) -> bool:
 
 def new_certificates(rotations: Rotations, inventory: Inventory, base: Path = Path()) -> Rotations:
     """Another certificate for each node, from the same authority. Raises UsageError when the toolkit does not issue them."""
+    if inventory.has_bus_certificate:
+        return new_authority(0)(rotations, inventory)  # it is its own authority
     folder = _require_certificates(inventory, base)
     if folder and not (folder / CA_KEY).exists():
         raise UsageError(
@@ -111,14 +113,15 @@ def new_authority(grace_seconds: float, shortens: bool = False) -> Begin:
                 return rotations
             shorter = begun.model_copy(update={"grace_seconds": min(begun.grace_seconds, grace_seconds)})
             return rotations.model_copy(update={"ca": shorter.ending_by(datetime.now(UTC) + timedelta(seconds=grace_seconds))})
-        return rotations.model_copy(update={"ca": Rotation(generation=int(time.time()), grace_seconds=grace_seconds)})
+        grace = 0 if inventory.has_bus_certificate else grace_seconds  # no application has to trust it
+        return rotations.model_copy(update={"ca": Rotation(generation=int(time.time()), grace_seconds=grace)})
 
     return begin
 
 
 def _require_certificates(inventory: Inventory, base: Path = Path()) -> Path | None:
     """The folder of `tls.ca`, if any, relative to `base`; raises UsageError without TLS."""
-    if not inventory.tls:
+    if not (inventory.tls or inventory.has_bus_certificate):
         raise UsageError(f"stack {inventory.stack} has no certificates; `tls: preferred` in its spec makes some")
     return ca_folder(inventory.declared, base)
 

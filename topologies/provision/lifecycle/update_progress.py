@@ -46,6 +46,8 @@ PLANNED_STEPS = {
     ("Container", "update"): "would update the container of {name}",
     ("Container", "delete"): "would remove {name}",
     ("Certificates", "update"): "would update the certificates",
+    ("BusCertificate", "create"): "would give the cluster bus a certificate",
+    ("BusCertificate", "update"): "would update the certificate of the cluster bus",
     ("Convergence", "update"): "would bring the nodes in line with the spec",
     ("Restoration", "create"): "would restore the backup",
 }

@@ -17,11 +17,11 @@ from topologies.docker.containers.container import MIB, ContainerDescription, Mo
 from topologies.docker.containers.node_containers import relevant_lines
 from topologies.docker.containers.node_description import node_description
 from topologies.docker.engine.engine_state import EngineState
-from topologies.plan.certificates import NO_CERTIFICATES, NodeCertificates, certified_names
 from topologies.plan.config_files import CONFIG, DATA, SCRIPTS, shared_files, stack_files, start_command
 from topologies.plan.nodes import PARAMETERS_LABEL, Plan, PlannedNode
 from topologies.security.acl_rules import user_names
 from topologies.security.password_generations import credentials
+from topologies.throwaway.certificates import issue_certificates
 from topologies.util.waiting import Deadline
 
 PARAMETER_TRIAL = "parameter-trial"
@@ -49,13 +49,8 @@ def is_due(plan: Plan, state: EngineState) -> bool:
 
 def refusal(client: docker.DockerClient, plan: Plan) -> str | None:
     """Why the planned image does not start as a data node or as a sentinel; None when both start."""
-    passwords, certificates = credentials(user_names(plan.spec), {}, {})["passwords"], NO_CERTIFICATES
-    if plan.spec.tls.is_on:
-        from topologies.security.node_certificates import renewed  # noqa: PLC0415 - slow, and not every stack has TLS
-
-        issued = renewed({"stack": plan.stack, "names": certified_names(plan)}, {})
-        certificates = NodeCertificates(issued["ca"], issued["nodes"])
-    files = shared_files() | stack_files(plan, passwords, certificates)
+    passwords = credentials(user_names(plan.spec), {}, {})["passwords"]
+    files = shared_files() | stack_files(plan, passwords, issue_certificates(plan))
     refusals = (_refusal_of(client, plan, node, files) for node in (plan.data_nodes[0], *plan.sentinels[:1]))
     return next(filter(None, refusals), None)
 

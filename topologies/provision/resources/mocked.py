@@ -53,6 +53,8 @@ def _add_outputs(
 
             issued = renewed({"stack": plan.stack, "names": child.props["names"]}, {})
             outputs = {"ca": issued["ca"], "nodes": issued["nodes"]}
+        case "BusCertificate":
+            outputs = {"file": "mocked-bus-certificate"}
         case "Convergence":
             outputs = {"version": plan.spec.engine.version}
         case "Primary":

@@ -22,6 +22,7 @@ from topologies.plan.certificates import NodeCertificates, certified_names
 from topologies.plan.config_files import files_on_host, stack_files
 from topologies.plan.nodes import Plan, PlannedNode
 from topologies.providers import (
+    BusCertificateProvider,
     CertificatesProvider,
     ClosingProvider,
     ConvergenceProvider,
@@ -94,6 +95,15 @@ class Certificates(Resource, module="redis", name="Certificates"):
         super().__init__(
             CertificatesProvider(), name, {**props, "ca": None, "nodes": None, "authority": None, "authorities": None}, opts
         )
+
+
+class BusCertificate(Resource, module="redis", name="BusCertificate"):
+    """The certificate that the nodes of a cluster without `tls` share on their bus."""
+
+    file: pulumi.Output[str]
+
+    def __init__(self, name: str, props: dict[str, Any], opts: pulumi.ResourceOptions) -> None:
+        super().__init__(BusCertificateProvider(), name, {**props, "file": None, "valid": None}, opts)
 
 
 class Convergence(Resource, module="redis", name="Convergence"):
@@ -219,9 +229,9 @@ def _foundation(args: TopologyArgs, transforms: pulumi.Output[Outcome], parent: 
     ca, certificates = _certificates(args, parent)
     # Fingerprints are public, although derived from a secret.
     shown = pulumi.Output.unsecret(certificates.apply(lambda known: {node: fingerprint(pem) for node, pem in known.items()}))
-    files = pulumi.Output.all(passwords, ca, certificates, logins).apply(
+    files = pulumi.Output.all(passwords, ca, certificates, logins, _bus_certificate(args, parent)).apply(
         lambda known: (
-            stack_files(plan, known[0], NodeCertificates(known[1], known[2]), with_server_hashes(known[3], known[0]))
+            stack_files(plan, known[0], NodeCertificates(known[1], known[2], known[4]), with_server_hashes(known[3], known[0]))
             | endpoint_files(plan)
         )
     )
@@ -456,6 +466,15 @@ def _certificates(args: TopologyArgs, parent: pulumi.Resource) -> tuple[pulumi.O
         pulumi.ResourceOptions(parent=parent, additional_secret_outputs=["nodes", "authority", "authorities"]),
     )
     return issued.ca, issued.nodes
+
+
+def _bus_certificate(args: TopologyArgs, parent: pulumi.Resource) -> pulumi.Output[str]:
+    """Its file; empty if the stack has none."""
+    if not args.plan.spec.has_bus_certificate:
+        return pulumi.Output.from_input("")
+    opts = pulumi.ResourceOptions(parent=parent, additional_secret_outputs=["file", "valid"])
+    props = {"stack": args.plan.stack, "rotation": args.rotations.for_certificates.get("ca")}
+    return BusCertificate(args.plan.resource_name("bus-certificate"), props, opts).file
 
 
 def _agent_files(

@@ -50,7 +50,7 @@ def rotation(spec: Spec) -> Iterator[SpecFinding]:
 
 def _time_for_handshakes(spec: Spec) -> Iterator[SpecFinding]:
     """Each node of a cluster opens a link to every other one, and opens it again when it is silent for the node time-out."""
-    if spec.topology != "cluster" or not spec.encrypts_links:
+    if spec.topology != "cluster":
         return
     nodes = spec.shard_count * (spec.replica_count + 1)
     needed = handshake_seconds(nodes) / max(1, len(spec.hosts))
@@ -60,7 +60,7 @@ def _time_for_handshakes(spec: Spec) -> Iterator[SpecFinding]:
             spec.cluster.node_timeout_seconds,
             f"but when all {nodes} nodes start together, their TLS handshakes may take longer and begin again without end",
             f"use {math.ceil(needed)}, unless the Docker hosts have many CPUs",
-            "tls.mode",
+            "shards",
         )
 
 

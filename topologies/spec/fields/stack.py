@@ -518,6 +518,11 @@ class Spec(_Model):
         return self.tls.mode == "required" or (self.tls.mode == "preferred" and self.topology == "cluster")
 
     @property
+    def has_bus_certificate(self) -> bool:
+        """Whether the cluster bus has a certificate of its own. With `tls`, it uses those of the nodes."""
+        return self.topology == "cluster" and not self.tls.is_on
+
+    @property
     def uses_aof(self) -> bool:
         return self.persistence.policy in ("aof", "both")
 

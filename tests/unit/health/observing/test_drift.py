@@ -44,13 +44,13 @@ def test_a_parameter_set_by_hand_is_drift_whether_declared_or_not(name: str, liv
     assert (found.node, found.what, found.declared, found.live) == ("node-1-1", name, declared, live)
 
 
-@pytest.mark.parametrize(("mode", "expected"), [("off", ["tls-cluster", "tls-port"]), ("preferred", [])])
-def test_tls_is_drift_in_a_cluster_whose_spec_has_none(mode, expected):
+@pytest.mark.parametrize("mode", ["off", "preferred"])
+def test_a_bus_without_tls_is_drift(mode):
     inventory = inventory_of("cluster", tls=mode)
     node = inventory.node(NODE.name)
     declared = declared_parameters(Access(inventory=inventory, credentials=Credentials.of({"replication": "s3cret"})), node)
-    live = declared | {"tls-cluster": "yes", "tls-port": "6380"}
-    assert [drift.what for drift in parameter_drift(node, declared, live)] == expected
+    live = declared | {"tls-cluster": "no"}
+    assert [drift.what for drift in parameter_drift(node, declared, live)] == ["tls-cluster"]
 
 
 def test_a_wrong_announced_address_is_set_back_as_a_parameter_is() -> None:

@@ -222,8 +222,8 @@ def test_the_time_out_is_lowered_only_while_nothing_is_stored_and_the_server_is_
     assert set(lowered) == ({"node-1-1", "node-2-1", "node-3-1"} if hurried else set())
 
 
-@pytest.mark.parametrize(("tls", "shards", "is_raised"), [("required", 24, True), ("required", 3, False), ("off", 24, False)])
-def test_a_large_cluster_with_tls_gets_a_longer_time_out_before_it_meets(tls: str, shards: int, is_raised: bool) -> None:
+@pytest.mark.parametrize(("tls", "shards", "is_raised"), [("required", 24, True), ("required", 3, False), ("off", 24, True)])
+def test_a_large_cluster_gets_a_longer_time_out_before_it_meets(tls: str, shards: int, is_raised: bool) -> None:
     model = SimulatedCluster(inventory_of("cluster", shards=shards, tls=tls))
     model.apply(decide_cluster(model.observe(), model.inventory).actions)
     first = decide_cluster(model.observe(), model.inventory).actions[0].commands[0]
