@@ -1,9 +1,12 @@
 """Prometheus's text format, and a server for it. Only the standard library is used: agents and helpers run in small images."""
 
+import sys
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from http import HTTPStatus
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from threading import Semaphore
+from typing import Any
 
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 """Prometheus 3 refuses metrics without it."""
@@ -15,8 +18,24 @@ def label_text(labels: Mapping[str, str]) -> str:
     return ",".join(f'{name}="{value.translate(escapes)}"' for name, value in labels.items())
 
 
-def metrics_server(address: tuple[str, int], answer: Callable[[str], str]) -> ThreadingHTTPServer:
-    """A server that sends what `answer` returns for the path of a request, or status 503 when it raises OSError."""
+def metrics_server(
+    address: tuple[str, int], answer: Callable[[str], str], most_connections: int = sys.maxsize
+) -> ThreadingHTTPServer:
+    """A server that sends what `answer` returns for the path of a request, or status 503 when it raises OSError.
+
+    Each connection has a thread. Those beyond `most_connections` are closed at once.
+    """
+    free_threads = Semaphore(most_connections)
+
+    class Server(ThreadingHTTPServer):
+        def verify_request(self, _request: Any, _client_address: Any) -> bool:
+            return free_threads.acquire(blocking=False)
+
+        def finish_request(self, request: Any, client_address: Any) -> None:
+            try:
+                super().finish_request(request, client_address)
+            finally:
+                free_threads.release()
 
     class Handler(BaseHTTPRequestHandler):
         protocol_version = "HTTP/1.1"  # Prometheus keeps its connection
@@ -38,4 +57,4 @@ def metrics_server(address: tuple[str, int], answer: Callable[[str], str]) -> Th
         def log_message(self, *_: object) -> None:
             """Nothing: there may be a request every second."""
 
-    return ThreadingHTTPServer(address, Handler)
+    return Server(address, Handler)

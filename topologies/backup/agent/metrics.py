@@ -16,12 +16,14 @@ from topologies.monitoring.exposition import label_text, metrics_server
 from topologies.spec.ports_and_subnets import AGENT_METRICS_PORT
 
 LONGEST_REASON = 300
+MOST_CONNECTIONS = 32
+"""The port has no login. Without a limit, idle connections could exhaust the memory in which the agent makes backups."""
 _LOCATION = re.compile(r"\S*://\S*|\b(s3|sftp|rest|b2|azure|gs|swift|rclone):\S+")
 
 
 def serve(job: JobContext) -> None:
     """Answer in the background for as long as the agent runs."""
-    server = metrics_server(("", AGENT_METRICS_PORT), lambda _: "".join(current_metrics(job)))
+    server = metrics_server(("", AGENT_METRICS_PORT), lambda _: "".join(current_metrics(job)), MOST_CONNECTIONS)
     Thread(target=server.serve_forever, daemon=True).start()
 
 
