@@ -18,6 +18,12 @@ umask 077
 log=/proc/1/fd/1
 [ -w "$log" ] || log=/dev/null
 
+# logged COMMAND…: without `exec`, the shell would keep copies of this check's output, which what it starts would hold open.
+logged() (
+    exec >> "$log" 2>&1
+    "$@"
+)
+
 # For a server that was started with core dumps: its dump then holds none of its memory.
 empty_dump_filters() {
     local pid
@@ -42,10 +48,10 @@ check_sentinel() {
     read_task watch_quorum
     if [ -n "${HOSTS:-}" ] && [ "$task_state" != running ]; then
         . "$scripts/load.sh"
-        run_job watch_quorum >> "$log" 2>&1
+        logged run_job watch_quorum
     fi
     if keeps_stale_votes; then
-        run_job watch_stale_votes >> "$log" 2>&1
+        logged run_job watch_stale_votes
     fi
     return 0
 }
@@ -54,7 +60,8 @@ restart_watcher() {
     local reason="$1"
     . "$scripts/load.sh"
     . "$RUN/variables"
-    { say "$reason" && start_watcher; } >> "$log" 2>&1
+    logged say "$reason"
+    logged start_watcher
 }
 
 adopt_node_without_watcher() {
