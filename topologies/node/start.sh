@@ -11,6 +11,7 @@ shared=${config%/*}/$KIND
 starting_shell=$$ # see `die`
 trap 'exit 78' USR1
 . "$scripts/load.sh"
+. "$scripts/field_expiry.sh"
 
 stopping=''       # `yes` after a signal, or after a crash of the server
 has_left_stack='' # `yes` if the node had left the stack when the signal came
@@ -42,6 +43,7 @@ prepare_container() {
 }
 
 prepare_data_node() {
+    restore_original_increments
     set_aside_unused_files
     repair_cluster_state
     fail_over_after_crash
@@ -49,6 +51,7 @@ prepare_data_node() {
     prune_kept_files
     pin_at_start || say "cannot link the data files into $PINNED: a full sync would replace them without keeping a copy"
     settle_role
+    correct_field_expiries
     write_identity
     rm -f "$LAST_OFFSET"
 }
@@ -118,7 +121,9 @@ after_crash() {
     stop_watcher
     fail_over_after_crash
     record_crash "$status"
-    if [ "$status" -eq "$CANNOT_LOAD" ] && ! close_log_holes; then
+    [ "$status" -eq "$CANNOT_LOAD" ] || return 0
+    restore_original_increments
+    if ! close_log_holes; then
         set_aside_damaged_files
     fi
 }

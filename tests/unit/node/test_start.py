@@ -9,8 +9,8 @@ from topologies.paths import NODE_SCRIPTS
 
 CHECKS = "restrict_data_folder stay_down_if_forgotten remove_leftovers set_aside_files_of_former_node"
 PREPARES = (
-    "set_aside_unused_files repair_cluster_state fail_over_after_crash cut_zero_tail prune_kept_files pin_at_start "
-    "settle_role write_identity"
+    "restore_original_increments set_aside_unused_files repair_cluster_state fail_over_after_crash cut_zero_tail "
+    "prune_kept_files pin_at_start settle_role correct_field_expiries write_identity"
 )
 OTHER_STEPS = (
     "write_sentinel_conf start_watcher stop_watcher note_modules hand_over rewrite_field_expiries review_pin_before_stop "
@@ -39,6 +39,7 @@ STARTS = f"{CHECKS} {PREPARES} start_watcher"
 HANDS_OVER = "stop_watcher hand_over rewrite_field_expiries review_pin_before_stop"
 STOPPED = "record_heartbeat clean pin_at_stop linger set_aside_unused_files"
 ELECTS = "stop_watcher fail_over_after_crash record_crash"
+CANNOT_LOAD = f"{STARTS} {ELECTS} 1 restore_original_increments"
 LEFT, NO_HOLE = "has_left() { true; }", "close_log_holes() { false; }"
 CASES = {
     # name: further definitions, how the server ends, its status, the steps, whether the volume keeps its data
@@ -55,8 +56,8 @@ CASES = {
     "a crash after it has left": (LEFT, "exit", 139, f"{STARTS} {ELECTS} 139", True),
     "SHUTDOWN": ("", "exit", 0, f"{STARTS} record_heartbeat clean {ELECTS} 0", True),
     "a crash": (NO_HOLE, "exit", 137, f"{STARTS} {ELECTS} 137", True),
-    "a hole in the log": ("", "exit", 1, f"{STARTS} {ELECTS} 1 close_log_holes", True),
-    "other damage": (NO_HOLE, "exit", 1, f"{STARTS} {ELECTS} 1 set_aside_damaged_files", True),
+    "a hole in the log": ("", "exit", 1, f"{CANNOT_LOAD} close_log_holes", True),
+    "other damage": (NO_HOLE, "exit", 1, f"{CANNOT_LOAD} set_aside_damaged_files", True),
     "a sentinel stops": (f"KIND=sentinel; {LEFT}", "stop", 0, f"{CHECKS} write_sentinel_conf", True),
     "a sentinel crashes": ("KIND=sentinel", "exit", 1, f"{CHECKS} write_sentinel_conf", True),
     "a sentinel has jobs": (
@@ -77,6 +78,7 @@ def test_the_steps_of_a_run(tmp_path, case):
     files = {
         "node.env": f"export ENDING={ending} STATUS={status}; : ${{KIND:=data}}",
         "load.sh": LOAD + definitions,
+        "field_expiry.sh": "",
         "server": SERVER,
         "data/dump.rdb": "data",
     }

@@ -1,0 +1,127 @@
+"""Hash fields whose expiry was renewed or removed survive a crash, although their first expiry has passed by the restart."""
+
+import pytest
+
+from tests.live.append_only import await_expiry, field_expiries, renew, write_short_lived
+from tests.live.busybox_image import busybox_image
+from tests.live.ledger import plain_client, wait_until_durable
+from tests.live.outages import DURABLE, SETTLE_SECONDS, SPECS, Outages
+from topologies.servers.resp import packed
+
+STANDALONE = DURABLE | {"topology": "standalone"}
+CORRECTED = b"hash fields"
+
+
+def write_fields(outages: Outages, *prefixes: str) -> None:
+    with plain_client(outages.access) as client:
+        for prefix in prefixes:
+            write_short_lived(client, prefix)
+            renew(client, prefix)
+        await_expiry(client, prefixes[-1])
+    wait_until_durable(outages.access)
+
+
+def fields(outages: Outages, *prefixes: str) -> list:
+    found = []
+    with plain_client(outages.access) as client:
+        for prefix in prefixes:
+            found += [client.hgetall(f"{prefix}:small"), client.hgetall(f"{prefix}:large"), field_expiries(client, prefix)]
+    return found
+
+
+def crash(outages: Outages) -> None:
+    outages.kill(*outages.nodes)
+    outages.start(*outages.nodes)
+    outages.stack.wait_healthy(outages.access, SETTLE_SECONDS)
+
+
+@pytest.mark.parametrize(
+    "version", ["8.8", pytest.param("8.0", marks=pytest.mark.full), pytest.param("7.4", marks=pytest.mark.full)]
+)
+def test_fields_survive_two_crashes(start, version: str) -> None:
+    outages = Outages(start(STANDALONE | {"engine": {"version": version}}))
+    with plain_client(outages.access) as client:
+        client.hincrby("plain", "counter", 1)
+        crash(outages)
+        assert CORRECTED not in outages.stack.container("node-1").logs(), "no field has had an expiry"
+        client.hset("base", mapping={"counter": 40, "other": 1})
+        client.hpexpire("base", 5000, "counter")
+        outages.ask("node-1", "BGREWRITEAOF")
+        outages.await_node("node-1", lambda node: not node.info.persistence.rewrite_in_progress)
+        client.hincrby("base", "counter", 2)
+        client.hpersist("base", "counter")
+    for written in (["first"], ["first", "second"]):
+        write_fields(outages, written[-1])
+        expected = fields(outages, *written)
+        crash(outages)
+        assert fields(outages, *written) == expected
+        assert outages.ask("node-1", "HGET", "base", "counter") == "42"
+
+
+@pytest.mark.parametrize("topology", ["sentinel", "cluster"])
+def test_fields_survive_a_crash_of_all_nodes_and_no_write_counts_as_lost(start, topology: str) -> None:
+    outages = Outages(start(SPECS[topology]))
+    outages.settle()
+    write_fields(outages, "session")
+    expected = fields(outages, "session")
+    crash(outages)
+    assert fields(outages, "session") == expected
+    outages.settle()
+    outages.stack.script("status").ok()
+
+
+def test_a_replica_that_restarts_twice_and_is_promoted_has_the_fields(start) -> None:
+    outages = Outages(start(SPECS["replication"] | {"replicas": 1, "parameters": {"replica-serve-stale-data": False}}))
+    outages.settle()
+    write_fields(outages, "session")
+    expected = fields(outages, "session")
+    for _ in range(2):
+        outages.kill(*outages.nodes)
+        outages.start("node-2")
+        outages.await_node("node-2", lambda node: node.reachable and not node.loading)
+    assert outages.kept_nodes() == set()
+    outages.stack.script("switchover", "--accept-loss").ok()
+    outages.start("node-1")
+    outages.stack.wait_healthy(outages.access, SETTLE_SECONDS)
+    assert fields(outages, "session") == expected
+
+
+FILTERS = """
+set -e; scripts=/config/scripts NODE=test; . $scripts/common.sh; . $scripts/field_expiry.sh
+RUN=/tmp/test DATA=/tmp/test CORRECTED=/tmp/test/corrected; mkdir -p $DATA/appendonlydir; cd $DATA
+cat /data/appendonlydir/*.incr.aof > original
+for name in whole chunks; do cp original $name; done
+{ cat original; printf '*4\\r\\n$7\\r\\nhincrby\\r\\n$1\\r\\nk'; } > torn
+{ cat original; head -c 3000 /dev/zero; cat original; } > damaged
+needs_correction original
+correct_increments whole torn damaged
+cp whole twice
+correct_increments twice
+CHUNK_BYTES=97 correct_increments chunks
+[ "$(wc -c < whole)" -gt "$(wc -c < original)" ]
+cmp whole twice
+cmp whole chunks
+{ cat whole; printf '*4\\r\\n$7\\r\\nhincrby\\r\\n$1\\r\\nk'; } | cmp - torn
+{ cat whole; head -c 3000 /dev/zero; cat original; } | cmp - damaged
+echo same
+"""
+
+
+@pytest.fixture
+def alpine_image(tmp_path):
+    with busybox_image(tmp_path, "redis", "8.8") as image:
+        yield image
+
+
+@pytest.mark.full
+def test_the_correction_takes_any_chunks_and_leaves_values_and_damage_alone(alpine_image, start) -> None:
+    outages = Outages(start(STANDALONE | {"engine": {"image": alpine_image, "version": "8.8"}}))
+    like_a_command = b"\0\r\n" + packed(b"HPERSIST", b"h", b"FIELDS", b"1", b"f") + bytes(range(256)) * 8
+    with plain_client(outages.access) as client:
+        client.set("value", like_a_command)
+    write_fields(outages, "session")
+    expected = fields(outages, "session")
+    assert outages.run("node-1", FILTERS).endswith("same\n")
+    crash(outages)
+    assert fields(outages, "session") == expected
+    assert outages.ask("node-1", "STRLEN", "value") == len(like_a_command)
