@@ -317,8 +317,8 @@ hand_over_replication() {
 
 is_rewritten() { ! me INFO persistence | grep -qE '^aof_rewrite_(in_progress|scheduled):1'; }
 
-# Redis loads hash fields wrongly from commands whose expiry has passed by then (topologies/tuning/field_expiry.py), but not from
-# a base file. A replica needs none: it copies its primary after a start. An unfinished rewrite leaves the files as they are.
+# Redis loads hash fields wrongly from commands whose expiry has passed by then (field_expiry.sh), but not from a base file.
+# So a rewrite saves a primary's next start the correction. An unfinished rewrite leaves the files as they are.
 rewrite_field_expiries() {
     local info
     info=$(me INFO server persistence replication commandstats)
@@ -327,5 +327,5 @@ rewrite_field_expiries() {
     me CLIENT PAUSE $((REWRITE_SECONDS * 1000)) WRITE >/dev/null
     me BGREWRITEAOF >/dev/null
     await "$REWRITE_SECONDS" is_rewritten ||
-        say "the append-only file was not rewritten in $REWRITE_SECONDS s: hash fields that had an expiry may be lost"
+        say "the append-only file was not rewritten in $REWRITE_SECONDS s: the next start corrects it for hash fields with an expiry"
 }

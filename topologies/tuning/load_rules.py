@@ -5,7 +5,6 @@ from collections.abc import Iterator, Mapping
 from topologies.remedies import Remedy
 from topologies.spec.modules import time_series
 from topologies.tuning.estimates import percentile
-from topologies.tuning.field_expiry import RESTART_REMEDY, commands_that_a_restart_undoes
 from topologies.tuning.recommendation import Recommendation
 from topologies.tuning.samples import CommandUse, NodeUse, SlowCall, StackSample
 from topologies.util.byte_sizes import MIB, format_bytes, write_bytes
@@ -160,18 +159,6 @@ def disconnected_clients(sample: StackSample, buffers: int) -> Iterator[Recommen
             tuple(f"{name}: {count} clients in {sample.seconds:.0f} s" for name, count in lost.items()),
             "Read smaller replies, or read them faster. If such replies are normal, allow larger buffers.",
             {"memory.client_buffers": write_bytes(buffers * 2)},
-        )
-
-
-def fields_lost_at_restart(sample: StackSample) -> Iterator[Recommendation]:
-    """Primaries that would load hash fields wrongly from their append-only files."""
-    used = {node.node: commands for node in sample.primaries if (commands := commands_that_a_restart_undoes(node.info))}
-    if used:
-        yield Recommendation(
-            "field-expiry",
-            "a restart after a crash can lose or change hash fields that had an expiry",
-            tuple(f"{name} has fields that expire, and ran {', '.join(commands)}" for name, commands in used.items()),
-            RESTART_REMEDY,
         )
 
 

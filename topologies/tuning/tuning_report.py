@@ -60,7 +60,6 @@ def build_report(sample: StackSample, declared: Mapping[str, Any]) -> TuningRepo
         *load_rules.full_memory(sample),
         *key_rules.missing_expiry(groups, spec.memory.eviction),
         *key_rules.wasteful_encodings(sample, settings, keeps_data),
-        *load_rules.fields_lost_at_restart(sample),
         *load_rules.time_series_faults(sample, spec.shard_count),
         *load_rules.disconnected_clients(sample, client_buffers(spec)),
         *_not_measurable(sample, spec, settings),

@@ -4,8 +4,9 @@ import pytest
 
 from tests.live.append_only import await_expiry, field_expiries, renew, write_short_lived
 from tests.live.busybox_image import busybox_image
-from tests.live.ledger import plain_client, wait_until_durable
+from tests.live.ledger import wait_until_durable
 from tests.live.outages import DURABLE, SETTLE_SECONDS, SPECS, Outages
+from topologies.servers.application_client import application_client
 from topologies.servers.resp import packed
 
 STANDALONE = DURABLE | {"topology": "standalone"}
@@ -13,7 +14,7 @@ CORRECTED = b"hash fields"
 
 
 def write_fields(outages: Outages, *prefixes: str) -> None:
-    with plain_client(outages.access) as client:
+    with application_client(outages.access, user="admin") as client:
         for prefix in prefixes:
             write_short_lived(client, prefix)
             renew(client, prefix)
@@ -23,7 +24,7 @@ def write_fields(outages: Outages, *prefixes: str) -> None:
 
 def fields(outages: Outages, *prefixes: str) -> list:
     found = []
-    with plain_client(outages.access) as client:
+    with application_client(outages.access, user="admin") as client:
         for prefix in prefixes:
             found += [client.hgetall(f"{prefix}:small"), client.hgetall(f"{prefix}:large"), field_expiries(client, prefix)]
     return found
@@ -40,7 +41,7 @@ def crash(outages: Outages) -> None:
 )
 def test_fields_survive_two_crashes(start, version: str) -> None:
     outages = Outages(start(STANDALONE | {"engine": {"version": version}}))
-    with plain_client(outages.access) as client:
+    with application_client(outages.access, user="admin") as client:
         client.hincrby("plain", "counter", 1)
         crash(outages)
         assert CORRECTED not in outages.stack.container("node-1").logs(), "no field has had an expiry"
@@ -71,7 +72,7 @@ def test_fields_survive_a_crash_of_all_nodes_and_no_write_counts_as_lost(start, 
 
 
 def test_a_replica_that_restarts_twice_and_is_promoted_has_the_fields(start) -> None:
-    outages = Outages(start(SPECS["replication"] | {"replicas": 1, "parameters": {"replica-serve-stale-data": False}}))
+    outages = Outages(start(SPECS["replication"] | {"replicas": 1}))
     outages.settle()
     write_fields(outages, "session")
     expected = fields(outages, "session")
@@ -117,11 +118,11 @@ def alpine_image(tmp_path):
 def test_the_correction_takes_any_chunks_and_leaves_values_and_damage_alone(alpine_image, start) -> None:
     outages = Outages(start(STANDALONE | {"engine": {"image": alpine_image, "version": "8.8"}}))
     like_a_command = b"\0\r\n" + packed(b"HPERSIST", b"h", b"FIELDS", b"1", b"f") + bytes(range(256)) * 8
-    with plain_client(outages.access) as client:
+    with application_client(outages.access, user="admin") as client:
         client.set("value", like_a_command)
     write_fields(outages, "session")
     expected = fields(outages, "session")
-    assert outages.run("node-1", FILTERS).endswith("same\n")
+    assert outages.run("node-1", FILTERS).split()[-1] == "same"
     crash(outages)
     assert fields(outages, "session") == expected
     assert outages.ask("node-1", "STRLEN", "value") == len(like_a_command)

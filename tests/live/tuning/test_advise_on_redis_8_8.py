@@ -69,7 +69,6 @@ def test_a_field_outlives_its_former_expiry_and_a_restart(stack):
     client.hset("session", mapping={"kept": 1, "expiring": 1, "plain": 1})
     client.pipeline().hpexpire("session", 500, "kept", "expiring").hpersist("session", "kept").execute()
     wait_until("the former expiry", lambda: "not yet" if client.hexists("session", "expiring") else "", 10)
-    stack.script("advise", "--seconds", "5").says("can lose or change hash fields", "HPERSIST")
     stack.container(access.inventory.data_nodes[0].name).restart(timeout=30)
     stack.wait_healthy(access, 30)
     assert sorted(application_client(access).hkeys("session")) == [b"kept", b"plain"]

@@ -200,14 +200,6 @@ def test_a_key_that_met_one_stall_of_its_server_is_not_busy():
 
 
 @pytest.mark.parametrize(
-    ("other", "kinds"), [({}, ["field-expiry"]), ({"valkey_version": "9.1.2"}, []), ({"aof_enabled": "0"}, [])]
-)
-def test_fields_that_redis_would_lose_at_a_restart_are_named(other, kinds):
-    info = {**INFO, "aof_enabled": "1", "cmdstat_hexpire": "calls=1", "cmdstat_hpersist": "calls=1", **other}
-    assert [each.kind for each in judged(shard(*USERS), node(info=info)).recommendations] == kinds
-
-
-@pytest.mark.parametrize(
     ("version", "shards", "kinds"),
     [(80800, 3, ["time-series-shards", "time-series-counters"]), (11202, 1, ["time-series-counters"]), (81000, 3, [])],
 )
