@@ -25,8 +25,6 @@ from topologies.stack.inventory import NodeEntry
 DEADLY = ("stop", "kill", "crash", "wipe", "remove", "roll-back", "blackout", "power-cut")
 LOSS_OF_FILES = ("wipe", "remove", "roll-back", "blackout")
 BACK_AT_ONCE = ("wipe", "roll-back")
-SAMPLE_SECONDS = 3
-"""How long a new sample is awaited. A node without writes records none."""
 BEYOND_FAILOVER = 4
 """A slow command and a frozen disk end by themselves, so many seconds after the time in which a node counts as failed."""
 BUSY_LOOP = "local began = os.clock() while os.clock() - began < 0.25 do end"
@@ -59,10 +57,7 @@ class Accidents:
         return self._has_fillers and self._eviction.startswith("allkeys")
 
     def snapshot_disks(self) -> None:
-        """Save what `roll-back` returns to, once the nodes have sampled the first keys (docs/limits.md)."""
-        began = time.time()
-        volumes = [node.volume for site in self._sites.all for node in site.known.inventory.data_nodes]
-        comes_true(lambda: all(disks.sampled_at(volume) > began for volume in volumes), SAMPLE_SECONDS)
+        """Save what `roll-back` returns to."""
         for site in self._sites.all:
             for node in site.known.inventory.nodes:
                 disks.copy(disks.folder_of(node.volume), site.folder / node.volume)

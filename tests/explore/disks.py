@@ -42,11 +42,6 @@ def keys_in(folder: Path, *patterns: str) -> Keys:
     return frozenset(key.decode() for key in found)
 
 
-def sampled_at(volume: str) -> float:
-    """When the node last recorded its offset and the size of its log."""
-    return max((record.stat().st_mtime for record in folder_of(volume).glob("histories/" + "?" * 40)), default=0)
-
-
 def empty(volume: str) -> None:
     for entry in folder_of(volume).glob("*"):
         shutil.rmtree(entry) if entry.is_dir() and not entry.is_symlink() else entry.unlink()

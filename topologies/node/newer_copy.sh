@@ -11,6 +11,8 @@ HELLO_BYTES=256 # the same for each sentinel
 
 # Facts
 
+idle_bytes() { echo $((PING_BYTES + HELLO_BYTES * $(count_words "$SENTINELS"))); }
+
 # Prints what is on the volume, as a list for `has_flag`. The decisions call it FILES.
 #   appendonly=yes|no    The server ran with that setting last.
 #   manifest, log-parts  The append-only file has its manifest, and at least one of its parts.
@@ -34,24 +36,43 @@ describe_files() {
 }
 
 # recorded_position HISTORY: prints what the volume has recorded of that replication id (history.sh).
-#   none                  It has no record of any history.
-#   unseen                It has records, but none of this history.
-#   damaged               The record is not whole.
-#   latest BYTES OFFSET   The size of the log and the offset at the last sample, which was taken in this history.
-#   earlier BYTES OFFSET  The same for a history that another one has followed.
+#   none                        It has no record of any history.
+#   unseen                      It has records, but none of this history.
+#   damaged                     The record is not whole.
+#   latest BYTES OFFSET NOISE   The last sample, which was taken in this history.
+#   earlier BYTES OFFSET NOISE  The same for a history that another one has followed.
 recorded_position() {
-    local history="$1" latest bytes offset last_word
+    local history="$1" latest bytes offset noise
     latest=$(latest_history)
     if [ -z "$latest" ]; then
         echo none
     elif [ ! -e "$HISTORIES/$history" ]; then
         echo unseen
-    elif ! read -r bytes _ offset last_word < "$HISTORIES/$history" || [ -z "$last_word" ]; then
+    elif ! read -r bytes _ offset noise < "$HISTORIES/$history" || [ -z "$noise" ]; then
         echo damaged
     elif [ "$history" = "$latest" ]; then
-        echo "latest $bytes $offset"
+        echo "latest $bytes $offset $noise"
     else
-        echo "earlier $bytes $offset"
+        echo "earlier $bytes $offset $noise"
+    fi
+}
+
+# relation_to HISTORY: prints how the history of a restarted replica relates to this node's files.
+#   whole    This node has ended it with a clean stop.
+#   loading  The replica has not read its snapshot yet.
+#   unknown  The replica cannot tell.
+# Otherwise it is the first word of `recorded_position`.
+relation_to() {
+    local history="$1" record
+    if [ "$history" = - ]; then
+        echo unknown
+    elif [ "$history" = loading ]; then
+        echo loading
+    elif has_flag "${continues:-}" "$history"; then
+        echo whole
+    else
+        record=$(recorded_position "$history")
+        echo "${record%% *}"
     fi
 }
 
@@ -139,11 +160,13 @@ decide_kind_of_primary() {
 }
 
 # decide_by_state KIND STATE CONTENT: whether a copy (copies.sh) is `newer` than the files, or that is `unproven`.
-# `compare` leaves the verdict to `decide_by_position`.
+# `compare` leaves the verdict to `decide_by_position`, and `compare-files` to `decide_by_files`.
 decide_by_state() {
     local kind="$1" state="$2" content="$3"
     if [ "$state" = silent ]; then
         echo "unproven: it does not answer"
+    elif [ "$state" = stale ] && is_among "$kind" 'log snapshot'; then
+        echo "compare-files: it has restarted, and both have files"
     elif [ "$state" = stale ]; then
         echo "unproven: it has not been in sync since its start"
     elif [ "$state" != synced ]; then
@@ -162,7 +185,7 @@ decide_by_state() {
 # decide_by_position KIND REPLICA_OFFSET LOG_BYTES RECORD…: whether a replica in sync is `newer` than the files, or that is `unproven`.
 # RECORD… are the words of `recorded_position` for the replica's history.
 decide_by_position() {
-    local kind="$1" replica_offset="$2" log_bytes="$3" record="$4" recorded_bytes="${5:-}" recorded_offset="${6:-}"
+    local kind="$1" replica_offset="$2" log_bytes="$3" record="$4" recorded_bytes="${5:-}" recorded_offset="${6:-}" noise="${7:-0}"
     if [ "$record" = none ]; then
         echo "unproven: the volume has no record of its own position"
     elif [ "$record" = damaged ]; then
@@ -172,7 +195,32 @@ decide_by_position() {
     elif [ "$kind" = snapshot ] || [ "$recorded_bytes" -eq 0 ]; then # no log was written, whatever server.conf says
         decide_against_snapshot "$replica_offset" "$record" "$recorded_offset"
     else
-        decide_against_log "$replica_offset" "$record" "$recorded_offset" $((log_bytes - recorded_bytes))
+        decide_against_log "$replica_offset" "$record" "$recorded_offset" $((log_bytes - recorded_bytes)) "$noise"
+    fi
+}
+
+# decide_by_files KIND RELATION REPLICA_OFFSET LOG_BYTES RECORD…: whether a restarted replica is `newer` than the files, that is
+# `unproven`, or it is `doubtful`: it may be newer, but also much older. RECORD… is `recorded_position` of the volume's latest history.
+decide_by_files() {
+    local kind="$1" relation="$2" replica_offset="$3" log_bytes="$4" record="$5" recorded_bytes="${6:-}" recorded_offset="${7:-}"
+    if [ "$record" != latest ]; then
+        echo "unproven: the volume has no whole record of its own position"
+    elif [ "$relation" = loading ]; then
+        echo "doubtful: it has restarted, and is loading its snapshot"
+    elif [ "$relation" = unseen ] && [ "$kind" = snapshot ] && [ "$replica_offset" -le "$recorded_offset" ]; then
+        echo "unproven: it has restarted from an earlier snapshot" # With snapshots, each history continues the offsets.
+    elif [ "$relation" = unseen ]; then
+        echo "doubtful: it has restarted with a history that the volume has never seen"
+    elif [ "$relation" = whole ]; then
+        echo "unproven: this node has stopped cleanly with all of that history"
+    elif [ "$relation" != latest ]; then
+        echo "unproven: it has restarted, and its files are not known to be of this node's latest history"
+    elif [ "$kind" = snapshot ] || [ "$recorded_bytes" -eq 0 ]; then
+        decide_against_snapshot "$replica_offset" "$record" "$recorded_offset"
+    elif [ $((replica_offset + $(idle_bytes))) -lt "$recorded_offset" ]; then # A rewrite shortens a log too, and loses nothing.
+        echo "unproven: it has restarted at offset $replica_offset, before this node's last sample at $recorded_offset"
+    else # After a power cut the last sample may be old, so any noise may have come since.
+        decide_against_log "$replica_offset" "$record" "$recorded_offset" $((log_bytes - recorded_bytes)) "$ENDLESS"
     fi
 }
 
@@ -191,15 +239,15 @@ decide_against_snapshot() {
 # A log holds no offset. Its end is the offset of the last sample, plus what the log has grown by since then.
 # A replica is newer only if it is further beyond that end than messages which are no writes can explain.
 decide_against_log() {
-    local replica_offset="$1" record="$2" recorded_offset="$3" grown_bytes="$4" log_end margin
+    local replica_offset="$1" record="$2" recorded_offset="$3" grown_bytes="$4" noise="$5" log_end margin
     if [ "$grown_bytes" -lt 0 ] && [ "$record" != latest ]; then
         echo "unproven: the log was rewritten in a later history"
         return
     fi
     log_end=$((recorded_offset + grown_bytes))
-    margin=$((PING_BYTES + HELLO_BYTES * $(count_words "$SENTINELS")))
-    if [ "$grown_bytes" -gt 0 ]; then # WAIT and PUBLISH may have added as much to the stream as the writes did
-        margin=$((margin + grown_bytes))
+    margin=$(idle_bytes)
+    if [ "$grown_bytes" -gt 0 ]; then # WAIT and PUBLISH may have gone on as in the last samples, up to as much as the writes
+        margin=$((margin + (noise < grown_bytes ? noise : grown_bytes)))
     fi
     if [ "$replica_offset" -gt $((log_end + margin)) ]; then
         echo "newer: its offset $replica_offset is more than $margin bytes beyond the end of the log at $log_end"
@@ -286,23 +334,27 @@ decide_on_nameless_files() {
 
 # judge_copies KIND VIEWS: prints "VERDICT PEER: REASON" for each copy, in the order of the views.
 judge_copies() {
-    local kind="$1" views="$2" state peer offset history content decision
+    local kind="$1" views="$2" state peer offset history content record decision
     [ -n "$views" ] || return 0
     printf '%s\n' "$views" | while read -r state peer offset history content; do
         decision=$(decide_by_state "$kind" "$state" "$content")
         if [ "${decision%%: *}" = compare ]; then
             # shellcheck disable=SC2046 # one argument for each word of the record
             decision=$(decide_by_position "$kind" "$offset" "$(log_bytes "$DATA")" $(recorded_position "$history"))
+        elif [ "${decision%%: *}" = compare-files ]; then
+            record=$(recorded_position "$(latest_history)")
+            # shellcheck disable=SC2086 # one argument for each word of the record
+            decision=$(decide_by_files "$kind" "$(relation_to "$history")" "$offset" "$(log_bytes "$DATA")" $record)
         fi
         echo "${decision%%: *} $peer: ${decision#*: }"
     done
 }
 
-# newest_copy JUDGEMENTS: prints the most advanced replica that is proven to be newer, or nothing.
-newest_copy() {
-    local judgements="$1" verdict peer
+# first_judged VERDICT JUDGEMENTS: prints the most advanced replica with that verdict, or nothing.
+first_judged() {
+    local wanted="$1" judgements="$2" verdict peer
     printf '%s\n' "$judgements" | while read -r verdict peer _; do
-        if [ "$verdict" = newer ]; then
+        if [ "$verdict" = "$wanted" ]; then
             echo "${peer%:}"
             break
         fi
@@ -314,17 +366,22 @@ say_judgements() {
     printf '%s\n' "$judgements" | while read -r verdict peer reason; do
         case $verdict in
             newer) say "the copy on ${peer%:} is newer than this node's files, because $reason" ;;
+            doubtful) say "the copy on ${peer%:} may be newer than this node's files, because $reason" ;;
             unproven) say "the copy on ${peer%:} is not proven to be newer than this node's files, because $reason" ;;
         esac
     done
 }
 
-# judge_start KIND VIEWS SUCCESSOR WAITED_SECONDS: prints `start` or `wait`, and the reason.
+# judge_start KIND VIEWS JUDGEMENTS WAITED_SECONDS: prints `start` or `wait`, and the reason.
 # The files are looked at in each round, because a person may put them back meanwhile.
 judge_start() {
-    local kind="$1" views="$2" successor="$3" waited="$4" files
-    if [ -n "$successor" ]; then
-        echo "wait: $(advise_promotion "$successor")"
+    local kind="$1" views="$2" judgements="$3" waited="$4" holder files
+    holder=$(first_judged newer "$judgements")
+    if [ -z "$holder" ] && ! has_copy "$views" synced; then # a replica in sync shows which history is the current one
+        holder=$(first_judged doubtful "$judgements")
+    fi
+    if [ -n "$holder" ]; then
+        echo "wait: $(advise_promotion "$holder")"
         return
     fi
     files=$(describe_files)
@@ -342,6 +399,22 @@ take_over_unelected() {
     say "$successor was not elected in $waited s, and takes over without votes"
 }
 
+has_loaded_and_follows_me() {
+    local node="$1"
+    follows_me "$node" && [ "$(ask admin "$node" "$PORT" INFO persistence | field loading)" = 0 ]
+}
+
+# Nobody elects a replica that has not been in sync since its start (promotion.sh), unless this node vouches for its files.
+nominate_restarted() {
+    local successor="$1" priority
+    if [ "$TOPOLOGY" = cluster ]; then
+        change "$successor" "$PORT" has_loaded_and_follows_me 'CLUSTER FAILOVER FORCE'
+    elif [ "$TOPOLOGY" = sentinel ]; then
+        priority=$(declared_value replica-priority)
+        change "$successor" "$PORT" has_loaded_and_follows_me "CONFIG SET replica-priority ${priority:-$DEFAULT_PRIORITY}"
+    fi
+}
+
 # await_safe_start KIND LEAST_SECONDS: returns when no copy is at risk and that time has passed, when another node has taken over, or
 # when a person has given the data up. Sets `stand_in` (role.sh).
 await_safe_start() {
@@ -350,8 +423,8 @@ await_safe_start() {
     until [ -e "$START_ANYWAY" ]; do
         views=$(copy_views "$(possible_followers)")
         judgements=$(judge_copies "$kind" "$views")
-        successor=$(newest_copy "$judgements")
-        decision=$(judge_start "$kind" "$views" "$successor" "$waited")
+        successor=$(first_judged newer "$judgements")
+        decision=$(judge_start "$kind" "$views" "$judgements" "$waited")
 
         if [ "${decision%%: *}" = start ] && [ "$waited" -ge "$least_seconds" ]; then
             say_judgements "$judgements"
@@ -368,6 +441,9 @@ await_safe_start() {
             say "this node's files may be older than the data of ${successor:-its replicas}: waiting for a successor"
         fi
 
+        if printf '%s\n' "$views" | grep -qF "stale $successor "; then
+            nominate_restarted "$successor"
+        fi
         # Under Sentinel, the sentinels promote the successor.
         if [ -n "$successor" ] && [ "$TOPOLOGY" = cluster ]; then
             take_over_unelected "$successor" "$waited"

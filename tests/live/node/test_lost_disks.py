@@ -202,6 +202,71 @@ def test_a_primary_with_older_files_lets_its_replica_take_over(create, topology:
         assert_whole(outages)
 
 
+def roll_back_while_all_are_down(outages: Outages, primary: str) -> None:
+    """The replicas start first, and answer."""
+    replicas = replicas_of(outages, primary)
+    for name in replicas:
+        outages.await_sample(name)
+    outages.kill(*outages.nodes)
+    outages.edit_volume(primary, "/data", ROLLED_BACK)
+    outages.start(*(name for name in outages.nodes if name != primary))
+    for name in replicas:
+        outages.await_node(name, lambda node: node.reachable)
+    outages.start(primary)
+
+
+@pytest.mark.parametrize(("topology", "policy"), [*((topology, "aof") for topology in SPECS), ("replication", "rdb")])
+def test_a_rolled_back_primary_gives_way_to_restarted_replicas(create, topology: str, policy: str) -> None:
+    outages = create(topology, policy)
+    primary = outages.primaries()[0]
+    if policy == "aof":
+        outages.settle()
+    else:
+        outages.save(primary)
+    save_disk(outages, primary)
+    write(outages)
+    if policy == "rdb":
+        outages.save(replicas_of(outages, primary)[-1])
+    roll_back_while_all_are_down(outages, primary)
+    outages.await_node(primary, lambda node: node.reachable and not node.loading and not node.unconfirmed)
+    outages.stack.wait_healthy(outages.access, SETTLE_SECONDS)
+    assert outages.unserved() == set()
+    if policy == "aof":
+        outages.settle()
+        outages.stack.script("status").ok()
+
+
+def test_a_primary_rolled_back_to_an_earlier_run_waits_for_a_person(create) -> None:
+    outages = create("replication")
+    outages.settle()
+    save_disk(outages, "node-1")
+    outages.kill("node-1")
+    outages.start("node-1")
+    outages.settle()
+    write(outages)
+    roll_back_while_all_are_down(outages, "node-1")
+    with pytest.raises(CheckFailed, match="still holds data") as refusal:
+        converge(outages.access)
+    run(shlex.split(str(refusal.value).split("`")[1]), outages.stack.env).ok()
+    outages.await_node("node-1", lambda node: node.reachable)
+    assert_whole(outages)
+
+
+def test_a_killed_primary_with_current_files_starts_after_its_replicas(create) -> None:
+    outages = create("sentinel")
+    outages.settle()
+    outages.kill("node-3")
+    write(outages)
+    outages.ask("node-1", "BGREWRITEAOF")
+    outages.kill(*outages.nodes)
+    outages.start("node-2", "node-3")
+    for name in ("node-2", "node-3"):
+        outages.await_node(name, lambda node: node.reachable)
+    outages.start(*outages.nodes)
+    outages.settle()
+    assert (outages.primaries(), outages.unserved()) == (["node-1"], set())
+
+
 @pytest.mark.parametrize("policy", ["rdb", "none"])
 def test_a_killed_primary_of_a_plain_replication_gets_its_keys_back_from_a_replica(create, policy: str) -> None:
     outages = create("replication", policy)

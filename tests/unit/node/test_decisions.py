@@ -102,8 +102,10 @@ SLACK = 64 + 3 * 256
         ("log", 5000, 100, "latest 0 5000", "newer"),  # the log was switched off by hand
         ("log", 5000 + SLACK, 100, "latest 100 5000", "unproven"),
         ("log", 5001 + SLACK, 100, "latest 100 5000", "newer"),
-        ("log", 5060 + SLACK, 130, "latest 100 5000", "unproven"),  # growth counts twice
-        ("log", 5061 + SLACK, 130, "latest 100 5000", "newer"),
+        ("log", 5030 + SLACK, 130, "latest 100 5000 0", "unproven"),
+        ("log", 5031 + SLACK, 130, "latest 100 5000 0", "newer"),  # copied right after a burst of writes
+        ("log", 5060 + SLACK, 130, "latest 100 5000 900", "unproven"),  # beside WAIT or PUBLISH, growth counts twice
+        ("log", 5061 + SLACK, 130, "latest 100 5000 900", "newer"),
         ("log", 4970 + SLACK, 70, "latest 100 5000", "unproven"),  # what was cut off counts once
         ("log", 4971 + SLACK, 70, "latest 100 5000", "newer"),
         ("log", 9999, 100, "earlier 100 5000", "newer"),
@@ -112,6 +114,30 @@ SLACK = 64 + 3 * 256
 )
 def test_whether_a_replica_is_beyond_the_files(kind, replica_offset, log_bytes, record, verdict):
     assert verdict_of("decide_by_position", kind, replica_offset, log_bytes, *record.split()) == verdict
+
+
+@pytest.mark.parametrize(
+    ("kind", "relation", "replica_offset", "log_bytes", "record", "verdict"),
+    [
+        ("log", "latest", 5001 + SLACK, 100, "latest 100 5000 0", "newer"),
+        ("log", "latest", 5000 + SLACK, 100, "latest 100 5000 0", "unproven"),
+        ("log", "latest", 5060 + SLACK, 130, "latest 100 5000 0", "unproven"),  # the last sample may be old
+        ("log", "latest", 4990, 100, "latest 4000 5000 0", "newer"),  # the log was cut off
+        ("log", "latest", 4000, 100, "latest 4000 5000 0", "unproven"),  # or rewritten, while the replica was down
+        ("log", "whole", 9999, 100, "latest 100 5000 0", "unproven"),
+        ("log", "earlier", 9999, 100, "latest 100 5000 0", "unproven"),  # the node has taken writes since
+        ("log", "unknown", 0, 100, "latest 100 5000 0", "unproven"),
+        ("log", "unseen", 1, 100, "latest 100 5000 0", "doubtful"),
+        ("log", "none", 9999, 100, "none", "unproven"),
+        ("snapshot", "latest", 5000, 0, "latest 0 5000 0", "newer"),
+        ("snapshot", "latest", 4999, 0, "latest 0 5000 0", "unproven"),
+        ("snapshot", "unseen", 5000, 0, "latest 0 5000 0", "unproven"),
+        ("snapshot", "unseen", 5001, 0, "latest 0 5000 0", "doubtful"),
+        ("snapshot", "loading", 0, 0, "latest 0 5000 0", "doubtful"),
+    ],
+)
+def test_whether_a_restarted_replica_is_beyond_the_files(kind, relation, replica_offset, log_bytes, record, verdict):
+    assert verdict_of("decide_by_files", kind, relation, replica_offset, log_bytes, *record.split()) == verdict
 
 
 @pytest.mark.parametrize(
@@ -125,7 +151,7 @@ def test_whether_a_replica_is_beyond_the_files(kind, replica_offset, log_bytes, 
         ("replica", "synced", "keys", "newer"),
         ("nothing", "synced", "empty", "unproven"),
         ("replacing", "synced", "keys", "unproven"),
-        ("log", "stale", "keys", "unproven"),
+        ("log", "stale", "keys", "compare-files"),
         ("nothing", "stale", "keys", "unproven"),
         ("nothing", "other", "keys", "unproven"),
         ("nothing", "primary", "keys", "unproven"),

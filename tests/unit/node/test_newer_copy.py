@@ -62,6 +62,13 @@ class Node:
         self.write(f"{address}.INFO.persistence", "".join(f"{line}\r\n" for line in lines))
         self.write(f"{address}.ROLE", f"slave\n{of}\n")
 
+    def restarted(self, claims: str, address=SECOND, received=0, loading=0) -> None:
+        """A replica that has loaded its log, and so has made up its replication id."""
+        self.replica(address, offset=1, history="d" * 40, down_seconds=-1)
+        info = (self.folder / f"{address}.INFO.persistence").read_text().replace("loading:0", f"loading:{loading}")
+        self.write(f"{address}.INFO.persistence", f"{info}aof_enabled:1\r\ntotal_net_repl_input_bytes:{received}\r\n")
+        self.write(f"{address}.CONFIG.GET", f"proc-title-template\n{{title}} redis-topologies:shop/x continues:{claims}\n")
+
     def run(self, script: str) -> subprocess.CompletedProcess[str]:
         command = ["sh", "-uc", PRELUDE + script, str(NODE_SCRIPTS)]
         result = subprocess.run(command, cwd=self.folder, capture_output=True, text=True, check=False, timeout=60)
@@ -97,8 +104,51 @@ def node(tmp_path: Path) -> Node:
 )
 def test_a_primary_with_a_log_starts_unless_a_running_replica_is_newer(node, log_bytes: int, replica, starts: bool) -> None:
     node.log(log_bytes)
+    node.write(f"data/histories/{LATEST}", f"{LOG_BYTES} {OFFSET} {OFFSET} 600\n")
     node.replica(**replica)
     assert node.starts() is starts
+
+
+@pytest.mark.parametrize(
+    ("claims", "received", "before", "starts"),
+    [
+        pytest.param(f"{OFFSET}@{LATEST}", 0, ":", True, id="the same data"),
+        pytest.param(f"{OFFSET + 900}@{LATEST},7@{EARLIER}", 0, ":", False, id="rolled back"),
+        pytest.param(f"7@{UNSEEN}", 0, ":", False, id="rolled back to an earlier run"),
+        pytest.param(f"{OFFSET + 900}@{EARLIER}", 0, ":", True, id="the node has run again without it"),
+        pytest.param(f"{OFFSET + 900}@{LATEST}", 0, f"continues={LATEST}", True, id="the node has stopped cleanly"),
+        pytest.param(f"{OFFSET + 900}@{LATEST}", 50, ":", True, id="a sync has begun to replace its data"),
+        pytest.param(EARLIER, 0, ":", True, id="a former primary"),
+    ],
+)
+def test_a_primary_starts_unless_a_restarted_replica_may_be_newer(node, claims, received, before, starts) -> None:
+    node.restarted(claims, received=received)
+    assert node.starts(before) is starts
+
+
+def test_a_replica_in_sync_ends_the_doubt_about_a_restarted_one(node) -> None:
+    node.restarted(f"7@{UNSEEN}")
+    node.replica(THIRD)
+    assert node.starts()
+
+
+@pytest.mark.parametrize(
+    ("topology", "history", "loading", "first_sent"),
+    [
+        ("sentinel", LATEST, 0, f"sent to {THIRD}: CONFIG SET replica-priority 100"),
+        ("cluster", LATEST, 0, f"sent to {THIRD}: CLUSTER FAILOVER FORCE"),
+        ("replication", LATEST, 0, f"sent to {SECOND}: MULTI REPLICAOF {THIRD} 6379"),
+        ("sentinel", LATEST, 1, None),
+        ("sentinel", UNSEEN, 0, None),
+        ("replication", UNSEEN, 0, None),
+    ],
+)
+def test_the_best_restarted_replica_is_promoted_if_it_is_proven_to_be_newer(node, topology, history, loading, first_sent) -> None:
+    node.write("data/nodes.conf", f"{'f' * 40} {ME}:6379@16379 myself,master - 0 0 1 connected 0-5460\n")
+    node.restarted(f"{OFFSET + 900}@{history}", SECOND, loading=loading)
+    node.restarted(f"{OFFSET + 1000}@{history}", THIRD, loading=loading)
+    lines = node.run(f"TOPOLOGY={topology}; yield").stdout.splitlines()
+    assert next((line.strip() for line in lines if line.startswith("sent")), None) == first_sent
 
 
 def test_a_log_that_was_switched_off_by_hand_is_older_than_a_replica(node) -> None:
