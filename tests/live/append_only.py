@@ -75,9 +75,10 @@ def renew(client: Any, prefix: str) -> None:
         client.pipeline(transaction=True).hincrby(key, "counted", 2).hincrby(key, "counted", 3).hincrby(key, "new", 1).execute()
         client.hincrby(key, "counted and expiring", 1)
         client.hincrbyfloat(key, "float", 0.5)
-        client.execute_command("HSETEX", key, "FXX", "PX", LONG_MS, "FIELDS", 1, "conditional", "FXX")
-        client.execute_command("HGETEX", key, "PERSIST", "FIELDS", 1, "read")
-        client.execute_command("HSETEX", key, "KEEPTTL", "FIELDS", 1, "kept", 6)
+        if knows(client, "HSETEX"):
+            client.execute_command("HSETEX", key, "FXX", "PX", LONG_MS, "FIELDS", 1, "conditional", "FXX")
+            client.execute_command("HGETEX", key, "PERSIST", "FIELDS", 1, "read")
+            client.execute_command("HSETEX", key, "KEEPTTL", "FIELDS", 1, "kept", 6)
         client.hpexpire(key, LONG_MS, "counted", "float", "kept")
 
 

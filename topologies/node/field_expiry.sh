@@ -4,13 +4,16 @@
 # Begin to read at `correct_field_expiries`.
 CORRECTED=$DATA/corrected # "NAME ORIGINAL_INODE FINGERPRINT" for each increment that the last start has replaced
 CHUNK_BYTES=4194304
+DEFAULT_MAX_LAG=10
 
-# A shell cannot parse binary data, so this filter runs in a temporary server. It takes the next chunk of an increment, and returns
-# the corrected text as far as it can tell. An empty chunk ends the file. What is truncated or damaged stays as it is.
+# A shell cannot parse binary data, so this filter runs in a temporary server. It takes the declared min-replicas-max-lag and the
+# next chunk of an increment, and returns the corrected text as far as it can tell. An empty chunk ends the file.
+# What is truncated or damaged stays as it is.
 # shellcheck disable=SC2016 # a Lua program
 CORRECT_CHUNK='
 local FAR_FUTURE = "35184372088832"
 local ENDLESS, LONGEST_HEADER = 2^52, 1024
+local declared_lag, chunk = ARGV[1], ARGV[2]
 
 -- HINCRBY stands between two calls of this script. They move the expiry of its field into the far future, and back.
 local SHIFT = [[
@@ -30,11 +33,17 @@ local function pack(words)
     return table.concat(parts)
 end
 
+-- A primary without enough replicas lets no script write, not even while it loads. A lag of 0 turns that check off.
+local function set_lag(seconds) return pack({"CONFIG", "SET", "min-replicas-max-lag", seconds}) end
+
 -- Each returns the text before the command, and the text in its place.
 local corrections = {}
 function corrections.HINCRBY(words)
-    local before = pack({"EVALSHA", SHIFT_SHA, "1", words[2], words[3], "+"})
-    return before, pack(words) .. pack({"EVALSHA", SHIFT_SHA, "1", words[2], words[3], "-"})
+    local function shift(direction) return pack({"EVALSHA", SHIFT_SHA, "1", words[2], words[3], direction}) end
+    return set_lag("0") .. shift("+"), pack(words) .. shift("-") .. set_lag(declared_lag)
+end
+function corrections.CONFIG(words) -- Only an earlier correction writes it, and the declared lag may have changed since.
+    return "", set_lag(words[4] == "0" and "0" or declared_lag)
 end
 function corrections.HPERSIST(words)
     local renewal = {"HPEXPIREAT", words[2], FAR_FUTURE}
@@ -53,7 +62,7 @@ function corrections.HSETEX(words) -- FXX held, or the command would not be in t
 end
 
 local saved = redis.call("HMGET", "file", "rest", "words_left", "bytes_left", "has_script")
-local text = (saved[1] or "") .. ARGV[1]
+local text = (saved[1] or "") .. chunk
 local words_left, bytes_left, has_script = tonumber(saved[2] or 0), tonumber(saved[3] or 0), saved[4] == "yes"
 local output, copied, at = {}, 1, 1
 
@@ -114,12 +123,12 @@ local function advance()
 end
 
 while advance() do end
-if ARGV[1] == "" then at = #text + 1 end
+if chunk == "" then at = #text + 1 end
 output[#output + 1] = text:sub(copied, at - 1)
 local corrected = table.concat(output)
 redis.call("HSET", "file", "rest", text:sub(at), "words_left", words_left, "bytes_left", bytes_left)
 redis.call("HSET", "file", "has_script", has_script and "yes" or "no")
-redis.call("HINCRBY", "file", "read", #ARGV[1])
+redis.call("HINCRBY", "file", "read", #chunk)
 redis.call("HINCRBY", "file", "written", #corrected)
 return corrected
 '
@@ -146,13 +155,14 @@ is_filter_ready() { ask_filter PING >/dev/null 2>&1; }
 
 # write_corrected_copy INCREMENT COPY: false unless the copy is whole.
 write_corrected_copy() {
-    local increment="$1" copy="$2" size chunk=0
+    local increment="$1" copy="$2" size lag chunk=0
+    lag=$(declared_value min-replicas-max-lag)
     size=$(stat -c %s "$increment") || return 1
     ask_filter DEL file >/dev/null || return 1
     true > "$copy" || return 1
     while [ $(((chunk - 1) * CHUNK_BYTES)) -lt "$size" ]; do # the last chunk is empty
         dd if="$increment" bs="$CHUNK_BYTES" skip="$chunk" count=1 2>/dev/null |
-            ask_filter -D '' -x EVAL "$CORRECT_CHUNK" 0 >> "$copy" || return 1
+            ask_filter -D '' -x EVAL "$CORRECT_CHUNK" 0 "${lag:-$DEFAULT_MAX_LAG}" >> "$copy" || return 1
         chunk=$((chunk + 1))
     done
     # The client does not report a write that fails.
@@ -206,7 +216,7 @@ correct_field_expiries() {
     fi
     if [ -z "$(primary_to_copy)" ]; then
         die "cannot write a corrected copy of the append-only file, without which hash fields with an expiry would be lost:" \
-            "free up to $((6 * $(log_bytes "$DATA" '*.incr.aof'))) bytes on this node's disk"
+            "free up to $((10 * $(log_bytes "$DATA" '*.incr.aof'))) bytes on this node's disk"
     fi
     say "cannot write a corrected copy of the append-only file: starting without it, because this node copies its primary"
 }

@@ -63,11 +63,27 @@ def test_fields_survive_two_crashes(start, version: str) -> None:
 def test_fields_survive_a_crash_of_all_nodes_and_no_write_counts_as_lost(start, topology: str) -> None:
     outages = Outages(start(SPECS[topology]))
     outages.settle()
-    write_fields(outages, "session")
-    expected = fields(outages, "session")
+    lags = {str(outages.ask(name, "CONFIG", "GET", "min-replicas-max-lag")) for name in outages.data_nodes}
+    write_fields(outages, "{session}")
+    expected = fields(outages, "{session}")
     crash(outages)
-    assert fields(outages, "session") == expected
+    assert fields(outages, "{session}") == expected
+    assert {str(outages.ask(name, "CONFIG", "GET", "min-replicas-max-lag")) for name in outages.data_nodes} == lags
     outages.settle()
+    outages.stack.script("status").ok()
+
+
+def test_a_crashed_primary_that_was_replaced_reports_no_lost_writes(start) -> None:
+    outages = Outages(start(SPECS["cluster"]))
+    write_fields(outages, "{session}")
+    outages.settle()
+    expected = fields(outages, "{session}")
+    (primary,) = (name for name in outages.primaries() if outages.ask(name, "DBSIZE"))
+    outages.kill(primary)
+    outages.start(primary)
+    outages.settle()
+    assert CORRECTED in outages.stack.container(primary).logs()
+    assert fields(outages, "{session}") == expected
     outages.stack.script("status").ok()
 
 
@@ -95,6 +111,7 @@ for name in whole chunks; do cp original $name; done
 { cat original; printf '*4\\r\\n$7\\r\\nhincrby\\r\\n$1\\r\\nk'; } > torn
 { cat original; head -c 3000 /dev/zero; cat original; } > damaged
 needs_correction original
+declared_value() { echo "${LAG:-5}"; }
 correct_increments whole torn damaged
 cp whole twice
 correct_increments twice
@@ -102,6 +119,9 @@ CHUNK_BYTES=97 correct_increments chunks
 [ "$(wc -c < whole)" -gt "$(wc -c < original)" ]
 cmp whole twice
 cmp whole chunks
+cp original longer
+LAG=70 correct_increments longer twice
+cmp longer twice
 { cat whole; printf '*4\\r\\n$7\\r\\nhincrby\\r\\n$1\\r\\nk'; } | cmp - torn
 { cat whole; head -c 3000 /dev/zero; cat original; } | cmp - damaged
 echo same
