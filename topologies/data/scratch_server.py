@@ -31,8 +31,9 @@ from topologies.data.scratch_content import (
     SnapshotFile,
     pack_folder,
 )
-from topologies.data.scratch_log import explain_exit, require_no_failed_commands
+from topologies.data.scratch_log import explain_exit, name_of, require_no_failed_commands
 from topologies.data.slot_deletions import delete_command
+from topologies.data.unreadable_entries import VALIDATION, unreadable_entry
 from topologies.docker.containers import owned_objects
 from topologies.docker.containers.container import (
     DEFAULT_NETWORK,
@@ -44,9 +45,10 @@ from topologies.docker.containers.container import (
 )
 from topologies.docker.engine.docker_client import docker_client
 from topologies.docker.engine.location import is_engine_remote
+from topologies.docker.images.image_facts import read_facts
 from topologies.docker.images.server_command import server_command
 from topologies.docker.network.remote_engine import tunnel
-from topologies.errors import Unreachable
+from topologies.errors import InvalidInput, Unreachable
 from topologies.remedies import Remedy
 from topologies.servers.connect import is_redis_at, new_connection, open_client
 from topologies.servers.replies import uncovered
@@ -172,13 +174,27 @@ def scratch_server(
             container.put_archive("/", pack_folder(FOLDER, SETTINGS, text.encode(), content))
             container.start()
         tunnel_port = held.enter_context(tunnel(str(container.name), PORT)) if is_engine_remote() else None
-        scratch = _await_loaded(container, settings, content, report, tunnel_port)
+        with _naming_unreadable_entries(container, server, content):
+            scratch = _await_loaded(container, settings, content, report, tunnel_port)
         if content is not None:
             require_no_failed_commands(container, content)
         if isinstance(content, FilesOnVolume) and content.slots:
             with contextlib.closing(scratch.connect(DUMP_SECONDS)) as session:
                 session.ask(*delete_command(uncovered([content.slots])))
         yield scratch
+
+
+@contextmanager
+def _naming_unreadable_entries(container: Container, server: TemporaryEngine | str, content: Content | None) -> Iterator[None]:
+    """Raise UnreadableEntry in place of InvalidInput, if a bug of the server keeps it from loading whole data."""
+    try:
+        yield
+    except InvalidInput:
+        facts = read_facts(container.client, server) if isinstance(server, str) else server
+        log = container.logs().decode(errors="replace")
+        if error := unreadable_entry((facts.name, facts.version), name_of(content), log):
+            raise error from None
+        raise
 
 
 def _create(engine: docker.DockerClient, stack: str, purpose: str, image: str, script: str, content: Content | None) -> Container:
@@ -262,6 +278,7 @@ def _settings(password: str, content: Content | None) -> dict[str, str]:
         "proto-max-bulk-len": "4gb",
         "replicaof": " ".join(NO_PRIMARY),
         "replica-read-only": "no",
+        **VALIDATION,
     }
     if isinstance(content, FilesOnVolume):
         settings["dir"] = f"{VOLUME_FOLDER}/{content.folder}"

@@ -23,9 +23,11 @@ from docker.models.containers import Container
 from topologies.backup.restore.compatibility import reading_problem
 from topologies.data.scratch_content import USER_ID
 from topologies.data.scratch_server import ScratchConnection, ScratchServer, by_shortest_way, data_settings, image_and_command
+from topologies.data.unreadable_entries import VALIDATION, shows_loading_bug, unreadable_entry
 from topologies.docker.containers import owned_objects
 from topologies.docker.containers.container import DEFAULT_NETWORK, ContainerDescription, Port, create_container, remove_container
 from topologies.docker.engine.docker_client import docker_client
+from topologies.docker.images.image_facts import read_facts
 from topologies.docker.images.node_images import engine_for
 from topologies.docker.network.remote_engine import require_local_engine
 from topologies.docker.volumes.volume_files import read_from
@@ -71,6 +73,7 @@ FAILURES = ("rror condition on socket", "rror reply to PING")
 CONNECTED, NOT_CONNECTED = "connect for SYNC fired", ("rror condition on socket", "Unable to connect")
 ROUTE_SECONDS = 8.0
 """How long a route to the source is tried before the next one."""
+RDB_ERROR = "error in RDB reading"
 MODULE_STATE = "AUX module data I can't load"
 """Matches the error for a module's auxiliary data in a snapshot. Even unused modules write such data."""
 
@@ -157,6 +160,7 @@ class Relay:
 
     def _require_no_refusal(self) -> None:
         """Raise if the relay's log shows that the sync cannot succeed."""
+        self._require_readable_entries()
         if reason := self._line((MODULE_STATE,)):
             raise ReplicationRefused(f"a replica cannot load the snapshot of the source: {reason}")
         if reason := self._line(REFUSALS):
@@ -169,6 +173,14 @@ class Relay:
                 "client-output-buffer-limit allows: raise it there, for example with CONFIG SET client-output-buffer-limit "
                 "'replica 2gb 1gb 300'"
             )
+
+    def _require_readable_entries(self) -> None:
+        log = "\n".join(self._log(MORE_LOG_LINES))
+        if not shows_loading_bug(log):
+            return
+        facts = read_facts(self._container.client, self._container.attrs["Image"])
+        error = unreadable_entry((facts.name, facts.version), "the source", log)
+        raise error or CheckFailed(f"a replica refuses the data of the source as damaged: {self._line((RDB_ERROR,))}")
 
     def await_start(self) -> None:
         """Wait until the relay answers."""
@@ -415,6 +427,7 @@ def _settings(login: Login, server: SourceServer, route: Route, port: int, passw
         "repl-backlog-size": BACKLOG,
         "client-output-buffer-limit": "replica 0 0 0",
         "proto-max-bulk-len": "4gb",
+        **VALIDATION,
     }
     if server.port:  # a mirror follows nobody
         settings["replicaof"] = f"{route.host} {route.port}"

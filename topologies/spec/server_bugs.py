@@ -44,3 +44,18 @@ MSETEX_IGNORES_SLOTS = ServerBug("valkey", since="9.1.0", fixed_in=("9.1.5",))
 
 MIGRATION_MIXES_DATABASES = ServerBug("valkey", since="9.0.0", fixed_in=("9.0.7", "9.1.3"))
 """During atomic slot migration, the target and its replicas apply writes to the wrong database (valkey-io/valkey#4952, #4920)."""
+
+REDIS_MISREADS_LONG_VALUES = ServerBug("redis", since="8.8.0", fixed_in=("8.8.5", "8.10.4", "8.12.0"))
+"""A value of exactly 16,378 bytes in a listpack has another encoding than in all other versions (redis/redis#16099). The server
+loads their data without a word, and crashes when a client reads that value."""
+
+VALKEY_MISREADS_LONG_VALUES = ServerBug("valkey", since="9.1.0", fixed_in=("9.1.3",))
+"""The same encoding (valkey-io/valkey#4819). From 9.1.2 on, the server refuses to load such data."""
+
+REFUSES_EMPTY_STREAM_NODES = ServerBug("redis", since="8.8.0", fixed_in=())
+"""The server refuses a snapshot with a stream in which XDEL and an exact XTRIM have left a node without entries. All versions
+before 8.12 write such nodes (redis/redis#15815)."""
+
+REFUSES_LOWERED_STREAM_COUNTS = ServerBug("redis", since="8.10.0", fixed_in=("8.12.0",))
+"""The server refuses a snapshot with a stream whose count of added entries XSETID has set below what a group has read
+(redis/redis#15489)."""

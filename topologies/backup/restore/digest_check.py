@@ -25,6 +25,7 @@ from topologies.data.digest import Comparison, Digest, boundaries_from, compare_
 from topologies.data.scratch_content import FilesOnVolume
 from topologies.data.snapshot_digest import digest_snapshot
 from topologies.data.stack_digest import digest_stack
+from topologies.data.unreadable_entries import UnreadableEntry
 from topologies.errors import CheckFailed, InvalidInput, Undetermined
 from topologies.stack.inventory import Access, Inventory, TemporaryEngine
 from topologies.stack.lock import DIGEST
@@ -118,6 +119,8 @@ def complete_digest(
         if comparison and comparison.certain:
             require_equal(comparison, f"backup {manifest.id} has other data than when it was read first")
     except (InvalidInput, CheckFailed) as error:
+        if isinstance(error, UnreadableEntry) and error.reader != (manifest.engine, manifest.version):
+            raise  # the version that wrote the backup may read it
         failure = {"reason": str(error), "step": DATA_STEP}
         run_job(backups, Record(manifest.id, "verification", "failed", failure), container=job)
         raise CheckFailed(f"backup {manifest.id} is damaged: ", error) from None

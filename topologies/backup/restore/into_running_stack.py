@@ -4,6 +4,7 @@ from topologies.backup.repository.manifest import Manifest
 from topologies.backup.restore.by_copy import restore_by_copy
 from topologies.backup.restore.by_files import FileRestoreResult, restore_by_files
 from topologies.backup.restore.compatibility import FilesDoNotFit, require_restorable
+from topologies.backup.restore.entry_trial import require_readable_entries
 from topologies.backup.restore.options import RestoreOptions
 from topologies.backup.restore.prepare_nodes import start_stopped_nodes
 from topologies.backup.stack_backups import StackBackups
@@ -26,6 +27,7 @@ def restore(
 ) -> FileRestoreResult | CopyResult:
     """Restore a backup into the running stack of `access`; for the errors see `restore_by_files`."""
     require_restorable(manifest, access.inventory)
+    require_readable_entries(backups, access.inventory, manifest, report, options=options)
     try:
         return restore_by_files(backups, access, manifest, report, options=options)
     except FilesDoNotFit as error:

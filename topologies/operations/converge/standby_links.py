@@ -12,7 +12,7 @@ from topologies.health.observing.observation import PLACEHOLDER, Observation, ob
 from topologies.operations.converge.replication import decide_replication
 from topologies.operations.converge.silent_nodes import SilentNodes
 from topologies.operations.converge.standby_roles import demote, is_blank, out_of_standby, send
-from topologies.operations.standby.compatibility import require_compatible, require_fits_server
+from topologies.operations.standby.compatibility import require_compatible, require_fits_server, require_same_encoding
 from topologies.operations.standby.record import recorded_site
 from topologies.operations.standby.site import Site, answering, foreign_source, other_site
 from topologies.operations.standby.source import Source, read_source
@@ -41,16 +41,23 @@ def require_source(stack: str, spec: Spec) -> None:
     if spec.standby_of.stack == stack:
         raise InvalidInput(f"standby_of.stack is {stack}, which is this stack; give the standby another name")
     if spec.standby_of.is_managed_elsewhere:
-        _require_fit(stack, spec, read_source(spec.standby_of, Path()), needs_all_nodes=bool(spec.standby_of.addresses))
+        _require_new_fit(stack, spec, read_source(spec.standby_of, Path()), needs_all_nodes=bool(spec.standby_of.addresses))
         return
     source = Site(find_project(spec.standby_of.stack).stack(spec.standby_of.stack).access())
-    _require_fit(stack, spec, Source.of(source.access))
+    _require_new_fit(stack, spec, Source.of(source.access))
     if named := source.inventory.declared.standby_of:
         if named.stack != stack:
             unlink = Remedy.UP(source.name, first="remove its standby_of")
             raise InvalidInput(advised(f"stack {source.name} is linked to {named.stack}", unlink))
     elif (present := other_site(source.access, source.read(answering(observe_stack(source.access))))) and present.name != stack:
         raise InvalidInput(f"stack {source.name} has the standby {present.name} already, and can have only one")
+
+
+def _require_new_fit(stack: str, spec: Spec, source: Source, needs_all_nodes: bool = False) -> None:
+    """Like `_require_fit`, and with the same encoding of values. Only an upgrade, which tries the data first, may change that."""
+    _require_fit(stack, spec, source, needs_all_nodes)
+    for primary in source.primaries(needs_all_nodes).values():
+        require_same_encoding(stack, spec, (primary.engine, primary.version))
 
 
 def _require_fit(stack: str, spec: Spec, source: Source, needs_all_nodes: bool = False) -> None:

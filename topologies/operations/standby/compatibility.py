@@ -10,6 +10,7 @@ from topologies.servers.replies import ServerInfo
 from topologies.spec.checks.standby import site_findings
 from topologies.spec.engine_versions import Release, reads_data_of, release
 from topologies.spec.fields.stack import Spec
+from topologies.spec.server_bugs import REDIS_MISREADS_LONG_VALUES, VALKEY_MISREADS_LONG_VALUES
 from topologies.stack.inventory import DEFAULT_DATABASES, Inventory
 from topologies.util.byte_sizes import MIB, write_bytes
 
@@ -32,6 +33,18 @@ def require_fits_server(stack: str, spec: Spec, source: str, primary: ServerInfo
         reasons.append(f"the source has {nodes} data nodes, and any can become primary; list them all in standby_of.addresses")
     if reasons:
         raise InvalidInput(f"stack {stack} cannot be the standby of {source}:", tuple(reasons))
+
+
+def require_same_encoding(stack: str, spec: Spec, writer: tuple[str, str]) -> None:
+    """Raises InvalidInput if a bug lets the standby misread some values of this engine and exact version, at any full sync."""
+    reader = spec.engine.name, spec.engine.exact_version
+    for bug in (REDIS_MISREADS_LONG_VALUES, VALKEY_MISREADS_LONG_VALUES):
+        if bug.affects(*reader) and not bug.affects(*writer):
+            raise InvalidInput(
+                f"stack {stack} cannot be a standby with {' '.join(reader)}, which misreads values of some lengths that "
+                f"{' '.join(writer)} writes. Give it the source's version, or an engine.image with the fix "
+                f"({bug.engine} {', '.join(bug.fixed_in)})"
+            )
 
 
 def _data_shortfalls(stack: str, spec: Spec, writer: Release, maxmemory: int, databases: int) -> Iterator[str | Message]:

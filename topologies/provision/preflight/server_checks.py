@@ -8,7 +8,7 @@ import pulumi
 
 from topologies.plan.certificates import certified_names
 from topologies.plan.nodes import Plan
-from topologies.provision.preflight import parameter_trial
+from topologies.provision.preflight import entry_trial, parameter_trial
 from topologies.provision.preflight.existing_nodes import own_containers
 from topologies.provision.preflight.imported_nodes import nodes_with_other_storage
 from topologies.provision.preflight.survey import Clients
@@ -35,6 +35,8 @@ def check_with_servers(update: Update, clients: Clients) -> None:
         refuse(plan.stack, refusal)
     if update.shape_change.leaving or update.moved_from:
         _require_merged_files(update)
+    if update.has_kept_data:
+        _require_readable_entries(update, clients)
     if update.shape_change.is_needed(plan):
         _require_safe_shape_change(update, client)
 
@@ -88,6 +90,14 @@ def _require_merged_files(update: Update) -> None:
         return
     if refusal := kept_files_refusal(update.existing, plan, update.shape_change, update.moved_from):
         refuse(plan.stack, refusal)
+
+
+def _require_readable_entries(update: Update, clients: Clients) -> None:
+    """Raises PlanRefused when the planned server has a bug that makes some of the stack's data unreadable."""
+    plan = update.plan
+    for host in update.hosts:
+        for problem in entry_trial.problems(clients[host.docker_host], host, plan):
+            refuse(plan.stack, problem)  # at the first one, because each takes a snapshot
 
 
 def _require_safe_shape_change(update: Update, client: docker.DockerClient) -> None:

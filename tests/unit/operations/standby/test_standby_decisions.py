@@ -14,7 +14,7 @@ from topologies.health.observing.observation import NodeState
 from topologies.operations.converge.converge import decide
 from topologies.operations.converge.standby_links import require_no_copy
 from topologies.operations.promotion import obstacle
-from topologies.operations.standby.compatibility import require_compatible, require_fits_server
+from topologies.operations.standby.compatibility import require_compatible, require_fits_server, require_same_encoding
 from topologies.operations.standby.record import Record, best_copy, knowing_last_promotion, parse_record
 from topologies.operations.standby.source import read_source
 from topologies.operations.standby.two_primaries import TwoPrimaries, claim_of
@@ -92,6 +92,15 @@ def test_a_list_of_addresses_that_lacks_a_replica_is_refused():
     info = server(Replication("primary", 1, "one", replicas=(ConnectedReplica("10.0.0.2", 6380, "online", 1),)), 0)
     with pytest.raises(InvalidInput, match="has 2 data nodes"):
         require_fits_server("dr", INVENTORY.declared, "main", info, addresses=1)
+
+
+def test_a_new_standby_that_would_misread_values_of_its_source_is_refused():
+    spec = INVENTORY.declared
+    newer = spec.model_copy(update={"engine": spec.engine.with_exact_version("8.8.0")})
+    require_same_encoding("dr", spec, ("redis", "7.0.15"))
+    require_same_encoding("dr", newer, ("redis", "8.8.4"))
+    with pytest.raises(InvalidInput, match=r"misreads values of some lengths that redis 8\.0\.2 writes"):
+        require_same_encoding("dr", newer, ("redis", "8.0.2"))
 
 
 def test_a_sandbox_follows_no_real_stack():
