@@ -25,7 +25,7 @@ def descriptions(plan, docker_host):
     nodes = [node_description(plan, node) for node in plan.on_host(docker_host).nodes]
     endpoints = [endpoint_description(plan, entry) for entry in planned_endpoints(plan) if entry.docker_host == docker_host]
     has_agent = plan.spec.backup.needs_agent and not plan.spec.hosts
-    return [*nodes, *endpoints, *([agent_description(plan, plan.config_volume)] if has_agent else [])]
+    return [*nodes, *endpoints, *([agent_description(plan, plan.config_volume, is_exposed=True)] if has_agent else [])]
 
 
 def inspection_of(description, more_labels):

@@ -1,5 +1,6 @@
 """Earlier releases, from this clone's history."""
 
+import json
 import site
 import subprocess
 import sys
@@ -7,7 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.live.harness import ROOT, Stack
+from tests.live.harness import ROOT, Stack, engine, run
+from topologies.docker.engine.exposure import forwards_from_neighbours
+from topologies.stack.deployed_spec import VARIABLE
 
 
 def check_out(commit: str, folder: Path) -> Path:
@@ -29,3 +32,14 @@ def up_with(release: Path, stack: Stack) -> None:
     settings.write_bytes(stack.stack_file.read_bytes())
     options = ("--yes", "--skip-preview", "--non-interactive", "--stack", stack.name)
     stack.pulumi("--cwd", str(release), "up", *options).ok()
+
+
+def replaces_open_containers() -> bool:
+    """Whether `up` replaces the nodes and agents of a release before 0.10 on this engine, to keep other machines out."""
+    return forwards_from_neighbours(engine().info())
+
+
+def update_as_deployed(stack: Stack) -> None:
+    """Update a stack with this release as `rotate` does, which keeps its nodes running on every engine."""
+    command = ["pulumi", "up", "--yes", "--skip-preview", "--non-interactive", "--stack", stack.name]
+    run(command, {**stack.env, VARIABLE: json.dumps({stack.name: {}})}).ok()

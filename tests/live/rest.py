@@ -24,7 +24,7 @@ FOLDER = "/tmp/data"  # noqa: S108 - the container's own
 SERVE = f"""
 mkdir -p {FOLDER} && cd {FOLDER} && echo "$LOGIN" > .htpasswd || exit 1
 [ -e ca.pem ] || openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -keyout key.pem -out ca.pem \\
-    -subj "/CN=t-rest" -addext "subjectAltName=IP:${{LISTEN%:*}}"
+    -subj "/CN=t-rest" -addext "subjectAltName=IP:$KNOWN_AS"
 exec restic-rest-server $OPTIONS --tls --tls-cert ca.pem --tls-key key.pem --path {FOLDER} --listen "$LISTEN"
 """
 
@@ -98,16 +98,21 @@ def unused_place() -> tuple[str, int]:
 
 
 @contextmanager
-def rest_server(checks_uploads: bool = True, folder: str = "shop", is_append_only: bool = False) -> Iterator[RestServer]:
-    """A server that is gone afterwards, with what it stored. One that does not check uploads can be given damaged files."""
+def rest_server(
+    checks_uploads: bool = True, folder: str = "shop", is_append_only: bool = False, known_as: str = ""
+) -> Iterator[RestServer]:
+    """A server that is gone afterwards, with what it stored. One that does not check uploads can be given damaged files.
+
+    `known_as` is its address for clients, if the test forwards the same port from there.
+    """
     (host, port), password = unused_place(), secrets.token_hex(8)
     login = base64.b64encode(hashlib.sha1(password.encode()).digest()).decode()  # noqa: S324 - the format of htpasswd
     name, temporary = f"t-rest-{port}", tempfile.TemporaryDirectory()
-    server = RestServer(name, f"rest:https://{host}:{port}/{folder}/", f"{temporary.name}/ca.pem", password)
+    server = RestServer(name, f"rest:https://{known_as or host}:{port}/{folder}/", f"{temporary.name}/ca.pem", password)
     engine().containers.run(
         CLIENT_IMAGE, ["-c", SERVE], entrypoint="sh", detach=True, network_mode="host", name=server.name,
         environment={
-            "LOGIN": f"{USER}:{{SHA}}{login}", "LISTEN": f"{host}:{port}",
+            "LOGIN": f"{USER}:{{SHA}}{login}", "LISTEN": f"{host}:{port}", "KNOWN_AS": known_as or host,
             "OPTIONS": f"{'' if checks_uploads else '--no-verify-upload'} {'--append-only' if is_append_only else ''}",
         },
     )  # fmt: skip

@@ -60,8 +60,9 @@ class Recorder(Mocks):
         return {resource.name: resource.inputs for resource in self.resources if resource.typ.endswith(suffix)}
 
 
-def plan_of(topology: str, **fields: object) -> Plan:
-    return make_plan(Spec.model_validate({"topology": topology, **fields}), "shop", addressing(7), "0123456789ab")
+def plan_of(topology: str, *, is_exposed: bool = False, **fields: object) -> Plan:
+    spec = Spec.model_validate({"topology": topology, **fields})
+    return make_plan(spec, "shop", addressing(7), "0123456789ab", is_exposed=is_exposed)
 
 
 def args_of(plan: Plan, standing: Sequence[str] = (), **changes: Any) -> TopologyArgs:

@@ -14,7 +14,6 @@ from topologies.docker.containers import owned_objects
 from topologies.docker.containers.container import ContainerDescription, run_container
 from topologies.docker.engine.docker_cli import has_docker_command
 from topologies.docker.engine.docker_client import address_of, docker_client, is_local
-from topologies.docker.engine.exposure import exposure_warning, forwards_from_neighbours
 from topologies.docker.engine.http_proxy import has_proxy
 from topologies.docker.engine.kernel_settings import OVERCOMMIT, kernel_hints
 from topologies.docker.engine.location import is_engine_remote
@@ -26,7 +25,6 @@ from topologies.errors import ToolkitError, Unreachable
 from topologies.plan.nodes import CLIENT_IMAGE
 from topologies.spec.engine_candidates import BUILT_REPOSITORY, OFFICIAL_REPOSITORIES
 from topologies.spec.host_names import LOCAL_HOST
-from topologies.spec.ports_and_subnets import DEFAULT_SUBNETS
 from topologies.stack.pulumi_cli import install
 from topologies.util.byte_sizes import format_bytes
 
@@ -93,7 +91,6 @@ def _docker() -> Iterator[MachineCheck]:
         yield MachineCheck("docker command", Result.NOTE, "is not on PATH; only `cli` and the commands for Compose need it")
     yield from _way_to_nodes(CLIENT_IMAGE in own)
     yield from judge_options(info)
-    yield from judge_exposure(info)
     yield from judge_proxy(info, os.environ)
     yield judge_images(own)
     is_here = is_local(address_of()) and shares_this_machine(info)
@@ -136,13 +133,6 @@ def judge_options(info: Mapping[str, Any]) -> Iterator[MachineCheck]:
     """Note the features that the engine's security options rule out. Pure."""
     options = {option.partition(",")[0] for option in info.get("SecurityOptions") or ()}
     yield from (MachineCheck("docker options", Result.NOTE, text) for option, text in LIMITS.items() if option in options)
-
-
-def judge_exposure(info: Mapping[str, Any]) -> Iterator[MachineCheck]:
-    """Note an engine that lets other machines in. Only root could see whether a firewall rule keeps them out. Pure."""
-    if forwards_from_neighbours(info):
-        text = f"{exposure_warning(info, DEFAULT_SUBNETS)} (the rule also closes stacks with network.address)"
-        yield MachineCheck("firewall", Result.NOTE, text)
 
 
 def judge_proxy(info: Mapping[str, Any], environment: Mapping[str, str]) -> Iterator[MachineCheck]:

@@ -4,24 +4,29 @@ import json
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from dataclasses import asdict, replace
 from datetime import UTC, datetime
 
+from docker.errors import APIError
 lazy from rich.live import Live
 
 from topologies.checks.examination import gather_all_facts
 from topologies.commands._command import make_console, print_json
 from topologies.commands._log import is_verbose
+from topologies.docker.engine.docker_client import docker_client
 from topologies.docker.engine.kernel_settings import host_hints
 from topologies.errors import ExitCode, Unreachable
 from topologies.health.diagnosing.diagnosis import diagnose
 from topologies.health.observing.facts import Facts
 from topologies.health.observing.observation import observe_fleet
+from topologies.health.observing.open_containers import describe_open, open_servers
 from topologies.operations.rotation.old_password_use import old_password_use
 from topologies.operations.rotation.progress import authority_warning, describe
 from topologies.remedies import Message
 from topologies.servers.node_connections import Fleet
 from topologies.spec.engine_versions import version_notes
+from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.inventory import Access, Inventory
 from topologies.stack.pending_edits import edit_notes
 from topologies.stack.spec_project import SpecStack
@@ -34,18 +39,19 @@ lazy from topologies.provision.lifecycle.old_copies import returned_hosts
 def show_status(stack: Stack, as_json: bool, watch: bool, interval: float) -> ExitCode:
     access = stack.access()
     inventory = access.inventory
-    with Fleet(access) as fleet, ThreadPoolExecutor(3) as pool:
+    with Fleet(access) as fleet, ThreadPoolExecutor(4) as pool:
         observation = observe_fleet(fleet, inventory)
         # The kernel's settings do not change, so they are shown only on request, or when a node cannot persist its data.
         is_failing = any(node.info and not node.info.persistence.is_ok for node in observation.nodes)
         running = [node.name for node in observation.answering] if as_json or is_failing or is_verbose() else []
         of_hosts = pool.submit(host_hints, inventory, running)
         returned = pool.submit(_returned_hosts, stack, inventory)
+        exposure = pool.submit(_exposure, inventory)
         gathering = pool.submit(gather_all_facts, fleet, access, observation)
         # These two need only CPU time, so they fill the wait for Docker.
         edits = edit_notes(stack)
         facts = gathering.result()
-        judged = diagnose(replace(facts, notes=(*facts.notes, *returned.result())))
+        judged = diagnose(replace(facts, notes=(*facts.notes, *returned.result(), *exposure.result())))
         if judged.causes:
             require_current_state(stack)  # an older state would be the real cause
         hints = of_hosts.result() + edits + _hints(stack, fleet, inventory)
@@ -75,6 +81,17 @@ def _returned_hosts(stack: Stack, inventory: Inventory) -> tuple[Message, ...]:
     if not any(host.drained for host in inventory.declared.hosts.values()):
         return ()
     return tuple(returned_hosts(stack, inventory))
+
+
+def _exposure(inventory: Inventory) -> tuple[Message, ...]:
+    if inventory.is_on_hosts:
+        return ()
+    try:
+        with closing(docker_client(LOCAL_HOST)) as client:
+            names = list(open_servers(client, inventory))
+    except Unreachable, APIError:
+        return ()  # the diagnosis says that the state of containers is not known
+    return (describe_open(names, inventory),) if names else ()
 
 
 def _watch(fleet: Fleet, access: Access, hints: tuple[str, ...], as_json: bool, interval: float) -> None:

@@ -44,11 +44,13 @@ from topologies.docker.containers.container import (
     remove_container,
 )
 from topologies.docker.engine.docker_client import docker_client
+from topologies.docker.engine.exposure import forwards_from_neighbours
 from topologies.docker.engine.location import is_engine_remote
 from topologies.docker.images.image_facts import read_facts
 from topologies.docker.images.server_command import server_command
 from topologies.docker.network.remote_engine import tunnel
 from topologies.errors import InvalidInput, Unreachable
+from topologies.plan.nodes import ONE_HOP
 from topologies.remedies import Remedy
 from topologies.servers.connect import is_redis_at, new_connection, open_client
 from topologies.servers.replies import uncovered
@@ -209,6 +211,7 @@ def _create(engine: docker.DockerClient, stack: str, purpose: str, image: str, s
         ports=[Port(PORT)],
         memory_mib=None,
         oom_score=FIRST_TO_BE_KILLED,
+        sysctls=ONE_HOP if forwards_from_neighbours(engine.info()) else {},
     )
     return create_container(engine, description)
 

@@ -38,6 +38,6 @@ def endpoint_description(plan: Plan, entry: EndpointEntry) -> ContainerDescripti
         ports=[Port(inside, outside, entry.host) for inside, outside in entry.published.items()],
         memory_mib=endpoint_memory_mib(plan.spec),
         ulimits={"nofile": plan.spec.limits.proxy_files},
-        sysctls={"net.core.somaxconn": "1024", **plan.sysctls},
+        sysctls={"net.core.somaxconn": "1024", **plan.sysctls_of(entry.container)},
         restart="unless-stopped",
     )

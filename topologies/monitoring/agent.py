@@ -25,14 +25,17 @@ from topologies.monitoring.info_metrics import exporter_has_failed, metrics_from
 from topologies.monitoring.local_http import fetch
 from topologies.monitoring.networking import Networking
 from topologies.monitoring.open_alerts import OpenAlerts
+from topologies.monitoring.port_forwarder import port_forwarder
 from topologies.monitoring.roles import Roles
 from topologies.monitoring.stack_metrics import stack_metrics
+from topologies.util import one_hop
 from topologies.util.waiting import retry
 
 POLL_SECONDS = 1.0
 START_SECONDS = 30
 STOP_SECONDS = 8
 EXPORTER = (image.LOOPBACK, image.EXPORTER_PORT)
+PROMETHEUS = (image.LOOPBACK, image.PROMETHEUS_PORT)
 ALERTMANAGER = (image.LOOPBACK, image.ALERTMANAGER_PORT)
 
 
@@ -41,6 +44,9 @@ def main() -> None:
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
     agent = Agent(Networking(os.environ[networking.VARIABLE]))
     Thread(target=metrics_server((image.LOOPBACK, image.AGENT_PORT), agent.answer).serve_forever, daemon=True).start()
+    if one_hop.is_required():
+        published = (programs.published_address(), image.PROMETHEUS_PORT)
+        Thread(target=port_forwarder(published, PROMETHEUS).serve_forever, daemon=True).start()
     try:
         while True:
             agent.follow()
@@ -54,7 +60,8 @@ class Agent:
 
     def __init__(self, network: Networking) -> None:
         self._network = network
-        self._prometheus = (image.LOOPBACK if network is Networking.HOST else programs.published_address(), image.PROMETHEUS_PORT)
+        is_on_loopback = network is Networking.HOST or one_hop.is_required()
+        self._prometheus = PROMETHEUS if is_on_loopback else (programs.published_address(), image.PROMETHEUS_PORT)
         self._programs: dict[str, subprocess.Popen[str]] = {}
         self._seen: object = None
         self._roles = Roles()

@@ -8,6 +8,8 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from threading import Semaphore
 from typing import Any
 
+from topologies.util.one_hop import OneHopServer
+
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 """Prometheus 3 refuses metrics without it."""
 
@@ -27,7 +29,7 @@ def metrics_server(
     """
     free_threads = Semaphore(most_connections)
 
-    class Server(ThreadingHTTPServer):
+    class Server(OneHopServer, ThreadingHTTPServer):
         def verify_request(self, _request: Any, _client_address: Any) -> bool:
             return free_threads.acquire(blocking=False)
 

@@ -21,6 +21,7 @@ from docker.errors import APIError, NotFound
 from topologies.docker.containers.container import DEFAULT_NETWORK, ContainerDescription, Mount, Port, create_container
 from topologies.docker.containers.container_code import bootstrap, pack
 from topologies.docker.engine.docker_client import address_of, docker_client, is_local
+from topologies.docker.engine.exposure import forwards_from_neighbours
 from topologies.docker.engine.host_network import listening
 from topologies.errors import Busy, ToolkitError, Unreachable
 from topologies.monitoring import image, networking, runbook
@@ -33,6 +34,7 @@ from topologies.plan.nodes import LABEL_PREFIX
 from topologies.remedies import Remedy
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.spec.ports_and_subnets import MONITORING_OCTET
+from topologies.util import one_hop
 from topologies.util.waiting import Deadline, retry
 
 AGENT = "topologies.monitoring.agent"
@@ -40,6 +42,7 @@ CODE = "code.b64"
 PAGE = (*sorted((PACKAGE / "monitoring" / "page").iterdir()), PACKAGE / "drills" / "report" / "templates" / "report.css")
 """The live page looks like the report of a drill."""
 NETWORKING_LABEL = f"{image.LABEL}-networking"
+ONE_HOP_LABEL = f"{image.LABEL}-one-hop"
 OWN_NETWORKS = (DEFAULT_NETWORK, "podman", "host")
 CONTAINER = ContainerDescription(
     image=image.IMAGE,
@@ -70,10 +73,10 @@ def join(stack: str, registration: str) -> None:
     require_valid_receivers(stack, content["receivers"], content.get("heartbeat"))
 
     def change(client: Any) -> None:
-        container = find_container(client) or _create(client, networking.choose([content], client.info()))
+        container = find_container(client) or _create(client, describe([content], client.info()))
         _put(container, {f"{image.STACKS}/{stack}.json": registration.encode()})
         stacks = _forget_removed_stacks(client, container)
-        container = _up_to_date(client, container, networking.choose(stacks.values(), client.info()))
+        container = _up_to_date(client, container, describe(stacks.values(), client.info()))
         _join_networks(client, container, stacks)
         if container.status != "running":
             _require_free_ports(container)
@@ -149,29 +152,32 @@ def _repeated(change: Callable[[Any], None]) -> None:
     retry("the monitoring container", attempt, RACE_SECONDS, POLL_SECONDS, on=Busy)
 
 
-def describe(network: Networking) -> ContainerDescription:
-    """The container of this release."""
+def describe(stacks: Iterable[Mapping[str, Any]], engine: Mapping[str, Any]) -> ContainerDescription:
+    """The container of this release for these registrations, on an engine that is given by its `docker info`."""
+    network = networking.choose(stacks, engine)
     labels = {image.LABEL: _release_digest(), NETWORKING_LABEL: network.value}
     found = replace(CONTAINER, labels=labels, environment={networking.VARIABLE: network.value})
     if network is Networking.HOST:
         return replace(found, network="host", ports=())
+    if forwards_from_neighbours(engine):
+        found = replace(found, labels={**labels, ONE_HOP_LABEL: "yes"}, environment={**found.environment, **one_hop.ENVIRONMENT})
     return replace(found, extra_hosts={networking.MACHINE: "host-gateway"}) if network is Networking.GATEWAY else found
 
 
-def _create(client: Any, network: Networking) -> Any:
+def _create(client: Any, description: ContainerDescription) -> Any:
     volume = client.volumes.create(image.VOLUME, labels={image.LABEL: "data"})  # or the one that exists
     if image.LABEL not in (volume.attrs.get("Labels") or {}):
         raise ToolkitError(f"the volume {image.VOLUME} was not made by this project; remove it if its data is not needed")
-    return create_container(client, describe(network))
+    return create_container(client, description)
 
 
-def _up_to_date(client: Any, container: Any, network: Networking) -> Any:
+def _up_to_date(client: Any, container: Any, description: ContainerDescription) -> Any:
     """The container with this release and networking. Another one is replaced; its stacks and data are on the volume."""
-    if describe(network).labels.items() <= container.labels.items():
+    if description.labels.items() <= container.labels.items():
         return container
     container.stop()  # Alertmanager saves its silences and what it has sent
     container.remove(force=True)
-    return _create(client, network)
+    return _create(client, description)
 
 
 def _stack_networks(client: Any) -> dict[str, Any]:

@@ -111,7 +111,8 @@ class Plan:
 
     `surge` are temporary replicas, one per shard, that run while containers are replaced; they are not in `nodes`.
     `resource_prefix` tells the Pulumi resources of several stacks in one program apart. `automatic_addresses` are those that
-    Docker gives to other containers in the network. `sysctls` are further ones for nodes and endpoints.
+    Docker gives to other containers in the network. `sysctls` are further ones for nodes and endpoints, apart from the existing
+    containers that are `left_open` (`provision/preflight/open_containers.py`).
     """
 
     stack: str
@@ -132,6 +133,10 @@ class Plan:
     resource_prefix: str = ""
     automatic_addresses: str | None = None
     sysctls: Mapping[str, str] = field(default_factory=dict)
+    left_open: tuple[str, ...] = ()
+
+    def sysctls_of(self, container: str) -> Mapping[str, str]:
+        return {} if container in self.left_open else self.sysctls
 
     def resource_name(self, name: str) -> str:
         """Name of a Pulumi resource of this stack."""
@@ -219,6 +224,11 @@ def tls_port_offset(spec: Spec) -> int:
     return TLS_PORT_DISTANCE if spec.announces_published_ports else 1
 
 
+def is_for_this_machine(spec: Spec) -> bool:
+    """Whether no other machine is meant to reach the stack."""
+    return not spec.hosts and spec.network.address.startswith("127.")
+
+
 def image_of(spec: Spec) -> str:
     return spec.engine.image or built_image(release(spec.engine.name, spec.engine.version))
 
@@ -275,7 +285,7 @@ def make_plan(
         f"{LABEL_PREFIX}.index": str(addressing.index),
     }
     prefix = f"redis-{stack}"
-    sysctls = ONE_HOP if spec.passwordless_login and is_exposed else {}
+    sysctls = ONE_HOP if is_exposed and is_for_this_machine(spec) else {}
     places = place_nodes(spec) if places is None else places
     with_temporary = spec.model_copy(update={"replicas": spec.replica_count + spec.change.surge})
     all_places = {**place_nodes(with_temporary, places), **places}

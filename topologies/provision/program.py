@@ -25,6 +25,7 @@ from topologies.plan.shape import shape
 from topologies.provision.directions import directions
 from topologies.provision.preflight.existing_nodes import present_endpoints
 from topologies.provision.preflight.imported_nodes import RecordedObjects, unknown_containers
+from topologies.provision.preflight.open_containers import with_open_containers
 from topologies.provision.preflight.server_checks import check_with_servers, require_fitting_data
 from topologies.provision.preflight.survey import Clients, Instance, read_hosts, survey
 from topologies.provision.preflight.update import Update, refusals, refuse
@@ -116,7 +117,7 @@ def prepare_spec(spec: Spec, instance: Instance, is_deployed: bool = False) -> T
     spec, hosts = with_images(spec, stack, clients, read_hosts(spec, instance, clients), pulumi.log.info)
     if not is_deployed:
         _check_spec(spec, stack, memory_bytes=sum(host.memory_bytes for host in hosts))
-    update = survey(spec, instance, clients, hosts)
+    update = with_open_containers(survey(spec, instance, clients, hosts), clients, is_deployed)
     pulumi.log.info(f"stack {stack}: {shape(spec)}; at most {format_bytes(update.plan.memory_total_bytes)} of memory")
 
     refuse(stack, *refusals(update))
@@ -251,6 +252,9 @@ def _announce_replacements(update: Update) -> None:
     plan = update.plan
     if update.replaced:
         pulumi.log.info(_describe_replacement(update))
+    if plan.left_open:
+        reason = f"other machines can still connect to {', '.join(plan.left_open)}"
+        pulumi.log.warn(str(advised(reason, Remedy.STATUS(plan.stack, when="to see what helps"))))
     for name, host in update.moved_from.items():
         pulumi.log.info(f"{name} moves from host {host} to {plan.host_of(name)} when all others are in sync")
     if temporary := update.shape_change.temporary:

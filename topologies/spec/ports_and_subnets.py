@@ -15,8 +15,6 @@ MIGRATE_PORT = 16380
 them on this port, which is not published, and which demands the certificate of the bus."""
 
 INDEX_COUNT = 64
-DEFAULT_SUBNETS = "10.213.0.0/18"
-"""Holds the default subnets of all stacks without `hosts`."""
 FIRST_PORT = 13000
 """64 blocks of 256 ports end at 29383, below the range from which the kernel takes ports for outgoing connections."""
 PORTS_PER_STACK = 256

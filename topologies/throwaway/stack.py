@@ -111,7 +111,7 @@ def throwaway_stack(
         progress(f"creating {name}")
         # Ctrl-C interrupts only the main thread. So every request in the pool has ended before the removal lists what exists.
         with _docker_errors(name), ThreadPoolExecutor(AT_ONCE) as pool:
-            is_exposed = checked.passwordless_login and forwards_from_neighbours(client.info())
+            is_exposed = forwards_from_neighbours(client.info())
             plan_for = partial(make_plan, checked, name, owner=THROWAWAY_OWNER, labels=labels, is_exposed=is_exposed)
             plan = pool.submit(claim_network, client, checked, name, plan_for).result()
             create_volumes(plan)

@@ -12,8 +12,7 @@ import pytest
 import redis
 
 from topologies.checks.verify import HINT
-from topologies.docker.engine.exposure import forwards_from_neighbours
-from topologies.plan.nodes import ONE_HOP
+from topologies.health.observing.open_containers import open_servers
 from topologies.security.acl_rules import SLOT_MIGRATION, who_can_connect
 from topologies.servers.connect import open_client
 from topologies.servers.node_connections import endpoint
@@ -126,10 +125,8 @@ def test_a_client_without_a_password_has_the_rights_of_app_and_must_be_on_this_h
         assert default[rights] == application[rights], f"without a password, a client of {node.name} has other {rights} than app"
     with stranger(node) as client:
         assert client.ping()
-    if forwards_from_neighbours(node.engine.info()):
-        for name in (node.entry.container, *(entry.container for entry in node.access.inventory.endpoints)):
-            sysctls = node.engine.api.inspect_container(name)["HostConfig"].get("Sysctls") or {}
-            assert ONE_HOP.items() <= sysctls.items(), f"other machines can use {name} without a password; run `up`"
+    names = list(open_servers(node.engine, node.access.inventory))
+    assert not names, f"other machines can use {', '.join(names)} without a password; run `up`"
     record_property(HINT, f"who can connect: {who_can_connect(node.access.inventory.declared)}")
 
 

@@ -29,11 +29,11 @@ pytestmark = pytest.mark.only_if.with_args(forwarders_of)
 
 
 def test_no_forwarder_lets_other_machines_in_without_a_password(inventory: Inventory, engines: dict[str, Any]) -> None:
-    if not (inventory.has_passwordless_login and forwards_from_neighbours(engines[LOCAL_HOST].info())):
+    if not forwards_from_neighbours(engines[LOCAL_HOST].info()):
         return
     for forwarder in forwarders_of(inventory):
         sysctls = forwarder["HostConfig"].get("Sysctls") or {}
-        assert ONE_HOP.items() <= sysctls.items(), fault(forwarder, "lets other machines in without a password")
+        assert ONE_HOP.items() <= sysctls.items(), fault(forwarder, "lets other machines connect")
 
 
 def test_forwarders_publish_their_ports_on_loopback_only(inventory: Inventory) -> None:

@@ -1,18 +1,14 @@
 """Health and the machine's settings"""
 
 from collections.abc import Callable
-from ipaddress import ip_address
-
-import pytest
 
 from topologies.checks.examination import examine_stack
-from topologies.docker.engine.exposure import exposure_warning, forwards_from_neighbours
 from topologies.docker.engine.kernel_settings import BACKLOG, OVERCOMMIT, READ_KERNEL, kernel_hints, parse_kernel
 from topologies.docker.engine.virtual_machine import is_surely_in_vm
 from topologies.health.diagnosing.diagnosis import diagnose
 from topologies.health.diagnosing.problem_kinds import ProblemKind
 from topologies.health.diagnosing.problem_types import StackState
-from topologies.stack.inventory import Access, Inventory
+from topologies.stack.inventory import Access
 from topologies.util.waiting import Deadline
 from topologies.verify.subject import Subject
 from topologies.verify.waiting import wait_until
@@ -63,12 +59,3 @@ def test_what_the_machine_could_do_better_is_reported(node: Subject, record_prop
         settings, node.entry.docker_host, is_surely_in_vm(node.access.inventory.engine_address(node.entry.docker_host))
     ):
         record_property(HINT, hint)
-
-
-@pytest.mark.only_if.with_args(lambda inventory: not (inventory.is_on_hosts or inventory.has_passwordless_login))
-def test_an_engine_that_lets_other_machines_in_is_reported(
-    inventory: Inventory, subjects: dict[str, Subject], record_property: Callable[[str, object], None]
-) -> None:
-    info = subjects[inventory.nodes[0].name].engine.info()
-    if ip_address(inventory.declared.network.address).is_loopback and forwards_from_neighbours(info):
-        record_property(HINT, exposure_warning(info, inventory.network.subnet))

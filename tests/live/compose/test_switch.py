@@ -9,8 +9,8 @@ import pytest
 from tests.live.compose.project import HANG_SECONDS, running_shop
 from tests.live.following import advised_line
 from tests.live.harness import engine
+from tests.live.neighbour import neighbour
 from tests.live.new_user import new_user, wheel_of
-from tests.live.security.test_passwordless_login import neighbour
 from topologies.compose.override_file import Replacement, override_text
 from topologies.docker.engine.exposure import forwards_from_neighbours
 from topologies.endpoint.container import IMAGE
@@ -137,7 +137,7 @@ def write_forwarder_of_0_7(shop):
 @pytest.mark.separate(seconds=120)
 def test_a_login_without_a_password_is_never_open_through_a_forwarder(user):
     """Docker 28 and later let no other machine in, so `up` has nothing to refuse there."""
-    with running_shop(user, "a-password-of-the-shop", 6379) as shop, neighbour() as reaches:
+    with running_shop(user, "a-password-of-the-shop", 6379) as shop, neighbour() as other:
         own_file = shop.user.folder / "compose.yaml"
         # A host that drops forwarded packets still accepts those for a published port.
         own_file.write_text(own_file.read_text().replace("    env_file:", '    ports: ["6379"]\n    env_file:'))
@@ -145,7 +145,7 @@ def test_a_login_without_a_password_is_never_open_through_a_forwarder(user):
         write_forwarder_of_0_7(shop)
         shop.type("docker compose up --wait --no-deps redis")
         is_exposed = forwards_from_neighbours(engine().info())
-        assert reaches(address_in_stack(shop, shop.container("redis"))) == is_exposed
+        assert other.reaches(address_in_stack(shop, shop.container("redis"))) == is_exposed
 
         open_login = "redis-topologies up shop.yaml --set password_only_login=false --set passwordless_login=true"
         if is_exposed:
@@ -153,7 +153,7 @@ def test_a_login_without_a_password_is_never_open_through_a_forwarder(user):
             assert refusal.returncode == ExitCode.INVALID, refusal.stdout + refusal.stderr
             follow(Remedy.COMPOSE, refusal.stdout + refusal.stderr, shop)
         shop.type(open_login, "redis-topologies verify --stack shop")
-        assert not reaches(address_in_stack(shop, shop.container("redis")))
+        assert not other.reaches(address_in_stack(shop, shop.container("redis")))
 
         write_forwarder_of_0_7(shop)
         shop.type("docker compose up --wait --no-deps redis")

@@ -9,7 +9,7 @@ from tests.live.harness import build_image, engine, throw_away_stack
 from tests.live.monitored import SCRAPE_SECONDS, SMALL, command, firing, missing_nodes, query
 from tests.live.receivers import WebServer, bridge_address, serving
 from tests.live.releases import check_out, up_with
-from tests.live.stack.test_release_upgrade import RELEASES, objects
+from tests.live.stack.test_release_upgrade import RELEASES, lasting_objects
 from tests.waiting import wait_until
 from topologies.monitoring import image
 
@@ -33,7 +33,7 @@ def test_stacks_measurements_and_receivers_of_an_earlier_release_stay(tmp_path: 
     ):
         up_with(release, old)
         wait_until("its metrics", lambda: missing_nodes(old), SCRAPE_SECONDS, 1)
-        measured, before = time.time(), objects(old.name)
+        measured, before = time.time(), lasting_objects(old.name)
         assert networking() == "host"
         old.script("status").says("earlier release")
 
@@ -46,6 +46,6 @@ def test_stacks_measurements_and_receivers_of_an_earlier_release_stay(tmp_path: 
             command(old, "alerts", "test").ok().says("webhook: arrived")
 
         old.up().ok()
-        assert objects(old.name) == before
+        assert lasting_objects(old.name) == before
         assert not missing_nodes(old)
         assert not firing(old.name)

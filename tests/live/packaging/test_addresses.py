@@ -2,17 +2,15 @@
 
 import json
 import os
-import re
 import subprocess
 from contextlib import contextmanager
 
 import pytest
 from redis import Redis, RedisCluster
 
-from tests.live.harness import ROOT, build_image, fresh_name
+from tests.live.harness import build_image, fresh_name
 from tests.live.new_user import give_to_user, new_user, wheel_of
 from tests.live.other_engine import company_engine, other_engine
-from topologies.docker.engine.exposure import FIRST_CLOSED_VERSION
 
 COMMAND = "redis-topologies"
 IMAGE = "redis-topologies/node:redis-8.0"
@@ -59,30 +57,16 @@ def neighbour(subnet):
         yield ping
 
 
-def test_a_neighbour_is_kept_out_by_the_engine_or_by_the_rule_that_is_named(shop):
-    user, engine = shop
+def test_a_neighbour_is_kept_out(shop):
+    user, _ = shop
     connection = json.loads(user.run(COMMAND, "connection", "--json"))
     node = connection["inside"]["startup_nodes"][0]
-    advice = [
-        "".join(check["text"] for check in json.loads(user.run(COMMAND, "doctor", "--json"))["checks"]),
-        "".join(json.loads(user.run(COMMAND, "verify", "--json"))["hints"]),
-    ]
-    rules = [rule for text in advice for rule in re.findall("`(iptables .*?)`", text)]
     with neighbour(f"{node[0]}/32") as ping:
-        if int(engine.version()["Version"].partition(".")[0]) >= FIRST_CLOSED_VERSION:
-            assert (ping(*node), rules) == ("", [])
-            return
-        assert len(rules) == len(advice) and rules[0] in (ROOT / "SECURITY.md").read_text()
-        for rule in rules:
-            assert ping(*node).startswith("-NOAUTH")
-            sh(rule)
-            assert ping(*node) == ""
-            for options in ((), ("--published",)):
-                host, port = json.loads(user.run(COMMAND, "connection", "--json", *options))["host"]["startup_nodes"][0]
-                with Redis(host, port, username="app", password=connection["password"]) as client:
-                    assert client.ping()
-            user.run(COMMAND, "status")
-            sh(rule.replace(" -I ", " -D "))
+        assert ping(*node) == ""
+    for options in ((), ("--published",)):
+        host, port = json.loads(user.run(COMMAND, "connection", "--json", *options))["host"]["startup_nodes"][0]
+        with Redis(host, port, username="app", password=connection["password"]) as client:
+            assert client.ping()
 
 
 def test_every_node_is_in_the_address_map(shop):

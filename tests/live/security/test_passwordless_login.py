@@ -1,40 +1,13 @@
 """A login without a password has the rights of `app`, on this machine alone."""
 
-import contextlib
-import subprocess
-import sys
-
 import redis
 
-from tests.live.harness import engine, fresh_name
+from tests.live.neighbour import neighbour
 from tests.smoke.checks import HANG_SECONDS, assert_verified
 from tests.waiting import wait_until
 from topologies.docker.containers.node_containers import Containers
-from topologies.docker.engine.exposure import forwards_from_neighbours
 from topologies.operations.converge.closed_nodes import close_nodes, open_nodes
 from topologies.servers.connect import open_client
-
-CONNECT = "import socket, sys; socket.create_connection((sys.argv[1], 6379), 2)"
-
-
-@contextlib.contextmanager
-def neighbour():
-    """A network namespace that routes through this host, like a machine in its segment. Yields whether it reaches an address."""
-    name = fresh_name("lan")[:15]
-    subprocess.run(["ip", "netns", "add", name], check=True)
-    try:
-        for words in (
-            f"link add {name} type veth peer name eth0 netns {name}",
-            f"address add 10.98.0.1/30 dev {name}",
-            f"link set {name} up",
-            f"-n {name} address add 10.98.0.2/30 dev eth0",
-            f"-n {name} link set eth0 up",
-            f"-n {name} route add 10.213.0.0/16 via 10.98.0.1",
-        ):
-            subprocess.run(["ip", *words.split()], check=True)
-        yield lambda address: not subprocess.call(["ip", "netns", "exec", name, sys.executable, "-c", CONNECT, address])
-    finally:
-        subprocess.run(["ip", "netns", "delete", name], check=True)
 
 
 def answer(address, *command):
@@ -50,10 +23,9 @@ def test_it_is_turned_on_and_off_and_never_lets_the_network_segment_in(make):
     inventory = stack.access().inventory
     addresses = [entry.address for entry in (*inventory.nodes, *inventory.endpoints)]
     published = inventory.endpoints[0].reach("write")
-    with neighbour() as reaches:
-        assert all(map(reaches, addresses)) == forwards_from_neighbours(engine().info())
+    with neighbour() as other:
         stack.script("up", "--set", "passwordless_login=true").ok()
-        assert not any(map(reaches, addresses))
+        assert not any(map(other.reaches, addresses))
     assert answer(published, "SET", "a", 1) is True
     assert answer(published, "CONFIG", "GET", "*") is redis.exceptions.NoPermissionError
     stack.script("verify").ok().says("who can connect")

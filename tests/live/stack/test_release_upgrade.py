@@ -17,7 +17,7 @@ from tests.live.faults import kill_servers
 from tests.live.harness import ROOT, build_image, engine, throw_away_stack
 from tests.live.ledger import Load, fill, lost, wait_until_durable
 from tests.live.programs import Program, own_backend, removed_at_the_end
-from tests.live.releases import check_out, up_with
+from tests.live.releases import check_out, replaces_open_containers, up_with, update_as_deployed
 from tests.waiting import wait_until
 from topologies.stack.inventory import Access, parse_access
 
@@ -90,6 +90,14 @@ def objects(stack: str) -> dict[str, Any]:
     return {**nodes, **volumes, **networks}
 
 
+def lasting_objects(stack: str) -> dict[str, Any]:
+    """Those that the first `up` keeps of a stack whose nodes other machines may reach."""
+    found = objects(stack)
+    if replaces_open_containers():
+        return {name: value for name, value in found.items() if not isinstance(value, tuple)}
+    return found
+
+
 @pytest.mark.parametrize(
     ("version", "topology"),
     cases(
@@ -105,14 +113,14 @@ def objects(stack: str) -> dict[str, Any]:
         others=("0.1-cluster", "0.5-replication"),
     ),
 )
-def test_no_node_is_replaced(
+def test_no_node_is_replaced_unless_it_is_open(
     topology: str, release: Path, tmp_path: Path, pytestconfig: pytest.Config, record_property: Any
 ) -> None:
     spec = release / "configs" / f"{topology}.yaml"
     with throw_away_stack(f"release-{topology}", spec, tmp_path, pytestconfig) as stack:
         stack.build_image()
         up_with(release, stack)
-        access, before = stack.access(), objects(stack.name)
+        access, before = stack.access(), lasting_objects(stack.name)
         with Load(access, "during") as load:
             load.wait_for(200)
             came = stack.up().ok()
@@ -153,7 +161,7 @@ def test_a_cache_with_limits_keeps_its_containers_until_a_limit_changes(release,
         stack.up().ok()
         stack.up("--refresh").ok()
         assert objects(stack.name) == before
-        assert stack.container("backup-agent").id == agent
+        assert (stack.container("backup-agent").id != agent) == replaces_open_containers()
 
         stack.write_spec(spec | {"limits": {"files": 15000}})
         stack.up().ok()
@@ -168,7 +176,7 @@ def test_a_cache_with_limits_keeps_its_containers_until_a_limit_changes(release,
 def test_running_nodes_get_the_failover_on_crash(topology, release, tmp_path, pytestconfig):
     with throw_away_stack("release-crash", release / "configs" / f"{topology}.yaml", tmp_path, pytestconfig) as stack:
         up_with(release, stack)
-        stack.up().ok()
+        update_as_deployed(stack)
         with Crashes(stack).under_load() as crashes:
             first = crashes.writer()
             wait_until("a health check", lambda: crashes.run(first, "[ -s /data/last-offset ] || echo none"), 30, 0.5)
@@ -187,7 +195,7 @@ def test_a_switchover_works_before_the_first_up_and_is_led_by_the_same_node_afte
         with Load(access, "switching", writers=2, pause=0.01) as load:
             load.wait_for(20)
             stack.script("switchover", "--to", "node-3").ok().says(fallback)
-            stack.up().ok()
+            update_as_deployed(stack)
             container = stack.container("node-3")
             container.exec_run(container.attrs["Config"]["Healthcheck"]["Test"][1:])  # Docker would within a minute
             assert fallback not in stack.script("switchover", "--to", "node-1").ok().told()
@@ -221,7 +229,7 @@ def assert_upgrade_keeps_everything(
     backup = json.loads(old("backup", "create", "--json"))["id"]
     in_archive = fill(access, "in-archive", 200)
     second = wait_until_archived(old)
-    latest, before = fill(access, "latest", 200), objects(access.inventory.stack)
+    latest, before = fill(access, "latest", 200), lasting_objects(access.inventory.stack)
 
     switch()
     new("up")
@@ -268,11 +276,11 @@ def program_of(release, tmp_path, code):
 @pytest.mark.parametrize("version", cases(in_suite=["0.7"], others=["0.8"]))
 def test_a_transform_that_has_arrived_replaces_nothing_until_it_is_removed(release, tmp_path):
     with program_of(release, tmp_path, TRANSFORMED) as (program, stack, switch):
-        before = objects(stack)
+        before = lasting_objects(stack)
         assert "TEAM=shop" in engine().containers.get(f"redis-{stack}-node-1").attrs["Config"]["Env"]
         switch()
         program.up()
-        assert objects(stack) == before
+        assert lasting_objects(stack) == before
 
         (program.folder / "__main__.py").write_text(TRANSFORMED.replace("[transform]", "[]"))
         assert "node-1 is replaced for a transform" in program.run("pulumi", "preview", "--non-interactive")

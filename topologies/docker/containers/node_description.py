@@ -33,7 +33,7 @@ def node_description(plan: Plan, node: PlannedNode) -> ContainerDescription:
         pids=None,
         cpus=None if node.is_sentinel else limits.cpus,
         ulimits={"nofile": limits.files, "nproc": limits.processes},
-        sysctls={"net.core.somaxconn": "1024", **plan.sysctls},
+        sysctls={"net.core.somaxconn": "1024", **plan.sysctls_of(node.container)},
         restart=node.restart,
         stop_seconds=node.stop_timeout_seconds,
         health=HealthCheck(health_command(node), interval, timeout_seconds=3, retries=3),

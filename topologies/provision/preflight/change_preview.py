@@ -23,7 +23,7 @@ from topologies.operations.converge.leaving_nodes import (
     without_slots,
 )
 from topologies.operations.converge.parameters import databases_problem, memory_problem
-from topologies.operations.converge.restart_order import data_loss
+from topologies.operations.converge.restart_order import accepts_loss, data_loss
 from topologies.operations.reshard.cost import Headroom, memory_problems
 from topologies.operations.reshard.description import consequences, headline, move_lines
 from topologies.operations.reshard.proposal import Unfinished, propose
@@ -128,6 +128,21 @@ def kept_files_refusal(state: EngineState, plan: Plan, change: ShapeChange, move
     running = {(found.docker_host, found.name) for found in state.containers if found.running}
     nodes = [node for node in (*change.leaving, *moving) if (node.docker_host, node.container) in running]
     return unmerged_writes(declared, nodes)
+
+
+def only_copies(client: docker.DockerClient, state: EngineState, plan: Plan) -> list[str]:
+    """The containers of the running data nodes whose replacement would lose data, or might because they do not answer."""
+    if plan.spec.replica_count or accepts_loss(_declared(plan)):
+        return []
+    present, observation = _look_at_data_nodes(client, state, plan)
+    running = {found.name for found in state.containers if found.running}
+    at_risk = []
+    for node in present.nodes:
+        is_unknown = observation is None or observation.of(node.name).info is None
+        would_lose = observation is not None and data_loss(observation, present, node.name) is not None
+        if node.container in running and (is_unknown or would_lose):
+            at_risk.append(node.container)
+    return at_risk
 
 
 def unseen_nodes(client: docker.DockerClient, state: EngineState, plan: Plan) -> list[PlannedNode]:

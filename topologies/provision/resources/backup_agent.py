@@ -35,6 +35,7 @@ from topologies.provision.resources.container_resource import container_resource
 from topologies.provision.resources.docker_hosts import HostResources, lasting_volume, named_image, own_engine
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.spec.ports_and_subnets import AGENT_METRICS_PORT
+from topologies.util import one_hop
 
 READ_NODE_FILES = ["DAC_READ_SEARCH"]
 """The files of nodes belong to the server's user."""
@@ -83,7 +84,7 @@ def backup_agent(
         config_volume, copied = _own_config(plan, files, engine=engine, image=image, host=host, parent=parent)
         after = [*after, copied]
     opts = pulumi.ResourceOptions(parent=parent, provider=engine, depends_on=[*after, image])
-    description = agent_description(plan, config_volume)
+    description = agent_description(plan, config_volume, host.is_exposed)
     return container_resource(plan.resource_name("backup-agent"), description, host, {plan.network: network.name}, opts)
 
 
@@ -91,7 +92,7 @@ def node_mounts(nodes: Sequence[PlannedNode]) -> list[Mount]:
     return [Mount(node.volume, f"{NODES}/{node.name}") for node in nodes]
 
 
-def agent_description(plan: Plan, config_volume: str) -> ContainerDescription:
+def agent_description(plan: Plan, config_volume: str, is_exposed: bool) -> ContainerDescription:
     settings, is_apart = plan.spec.backup, bool(plan.spec.hosts)
     mounts = [Mount(config_volume, CONFIG), Mount(home_volume(plan.stack), str(HOME), writable=True)]
     if source := repository_mount(plan.stack, settings):
@@ -104,7 +105,7 @@ def agent_description(plan: Plan, config_volume: str) -> ContainerDescription:
         command=["python3", "-c", COMMAND],
         labels={**plan.labels, LABEL: plan.stack},
         name=container_name(plan),
-        environment={"HOME": TEMPORARY},
+        environment={"HOME": TEMPORARY, **(one_hop.ENVIRONMENT if is_exposed else {})},
         user=ROOT,
         capabilities=FOREIGN_FILE_CAPABILITIES if settings.is_folder else READ_NODE_FILES if settings.point_in_time else (),
         mounts=mounts,
