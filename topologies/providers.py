@@ -233,6 +233,7 @@ class ConvergenceProvider(_Provider):
         watched = ("inventory", "credentials", "revisions", "pulumi_stack")
         changed = any(_olds.get(name) != _news.get(name) for name in watched) or bool((_olds.get("standing") or {}).get("absent"))
         changed = changed or has_consent(_news["inventory"]["stack"])
+        changed = changed or (_has_old_passwords(_news) and not _olds.get("has_revocations"))  # deployed by an earlier release
         return DiffResult(changes=changed or bool(_olds.get("drift")) or _is_unfinished(_news) or _has_problems(_news))
 
     def update(self, _id: str, _olds: dict[str, Any], _news: dict[str, Any]) -> UpdateResult:
@@ -389,6 +390,11 @@ def _has_problems(props: dict[str, Any]) -> bool:
     return has_outdated_link(access)
 
 
+def _has_old_passwords(props: dict[str, Any]) -> bool:
+    logins = props["inventory"].get("logins") or {}
+    return any(login.get("expires") or login.get("retired") for login in logins.values())
+
+
 def _is_unfinished(props: dict[str, Any]) -> bool:
     """Whether the stack still has another shape, because of this change or an interrupted one."""
     standing = props.get("standing") or {}
@@ -516,7 +522,7 @@ def _converged(olds: dict[str, Any], news: dict[str, Any]) -> dict[str, Any]:
         print(line, flush=True)
 
     end_with_parent()
-    access, kept = _access(news), dict[str, str]()
+    access, kept = _access(news), dict[str, Any]()
     if absent := (news.get("standing") or {}).get("absent"):
         from topologies.operations.converge.without_hosts import converge_without  # noqa: PLC0415
 
@@ -529,6 +535,11 @@ def _converged(olds: dict[str, Any], news: dict[str, Any]) -> dict[str, Any]:
         complete_shard_lists(access, str(olds.get("version") or "").split(), report)
         mark_left_volumes(access.inventory)
         _hand_back(olds, news, report)
+    if _has_old_passwords(news) or olds.get("has_revocations"):
+        from topologies.operations.rotation.revocations import announce_revocations  # noqa: PLC0415
+
+        announce_revocations(access, absent or ())
+        kept["has_revocations"] = _has_old_passwords(news)
     for line in address_changes(Inventory.model_validate(olds["inventory"]), access.inventory) if olds else ():
         report(f"warning: {line}")
     versions = sorted({node.info.version for node in result.observation.nodes if node.info})

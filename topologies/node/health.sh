@@ -92,6 +92,10 @@ if [ "${CORE_DUMPS:-}" != yes ]; then
     empty_dump_filters
 fi
 restrict_data_folder 2>/dev/null # the start has logged why it fails
+if [ -s "$shared/revocations" ] && ! has_finished watch_deadlines; then
+    . "$scripts/revocation.sh"
+    logged start_revocations
+fi
 
 if is_forgotten; then
     echo "the stack has forgotten this host"

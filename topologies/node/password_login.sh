@@ -1,8 +1,9 @@
 # Login with a password alone, or with none. That is the user `default`, as whom a server also replays its append-only file: with an application's rights
 # it would silently skip commands in transactions and scripts. So every server starts with `default` off and all rights (loading.acl).
 # When its data is loaded, `default` becomes what users.acl says, in one command.
+. "$scripts/revocation.sh"
 
-default_rules() { sed -n 's/^user default //p' "$shared/users.acl"; }
+default_rules() { without_revoked "$shared/users.acl" | sed -n 's/^user default //p'; }
 
 has_password_login() { default_rules | grep -q '^reset on '; }
 

@@ -197,7 +197,7 @@ write_closed_users() {
     local users
     local turn_off_applications='/^user (default|admin|replication|sentinel|monitor|backup) /!s/^user ([^ ]+) .*/user \1 reset off/'
     local forbid_backups='s/^user backup .*/& -psync -sync/'
-    users=$(sed -E -e "$turn_off_applications" -e "$forbid_backups" "$shared/loading.acl") || users=''
+    users=$(without_revoked "$shared/loading.acl" | sed -E -e "$turn_off_applications" -e "$forbid_backups") || users=''
     [ -n "$users" ] || die "cannot read $shared/loading.acl" # a server without users would let everybody in
     replace "$DATA/fenced.acl" "$users"
     say "a restore has not ended: applications are kept out"
@@ -220,14 +220,15 @@ with_write_ban() {
 
 # write_server_conf ROLE_LINE IS_HELD: a node starts with all of its guards or not at all.
 write_server_conf() {
-    local role_line="$1" is_held="$2" declared decision append_only lines
+    local role_line="$1" is_held="$2" declared decision append_only users lines
     declared=$(declared_value appendonly)
     decision=$(decide_append_only "$declared" "$(last_append_only)" "$(newest_data)")
     append_only=${decision%%: *}
     if [ "$append_only" != "$declared" ]; then
         say "starting with appendonly $append_only, because ${decision#*: }; the next \`pulumi up\` switches to $declared"
     fi
-    ln -sfn "$(with_write_ban "$shared/loading.acl")" "$DATA/active.acl" || die "cannot write $DATA/active.acl: is the disk full?" # password_login.sh
+    users=$(users_at_start loading.acl) || die "cannot prepare the users"
+    ln -sfn "$(with_write_ban "$users")" "$DATA/active.acl" || die "cannot write $DATA/active.acl: is the disk full?" # password_login.sh
     if [ -e "$DATA/fenced" ]; then
         write_closed_users
     fi

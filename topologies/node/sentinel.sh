@@ -18,14 +18,16 @@ service_lines() {
 
 # What it has learnt is kept, and declared settings come last and win.
 write_sentinel_conf() {
-    local file="$DATA/sentinel.conf" learnt
+    local file="$DATA/sentinel.conf" learnt users
     if [ -e "$file" ] && [ ! -r "$file" ]; then
         die "cannot read $file: without it, this sentinel could vote twice in an epoch"
     fi
+    users=$(users_at_start users.acl) || die "cannot prepare the users"
     learnt=$(in_present_subnet "$file" 2>/dev/null)
     replace "$file" "$(
         grep '^sentinel myid ' "$file" 2>/dev/null
         cat "$shared/declared.conf" || die "cannot read the declared settings"
+        echo "aclfile $users"
         certificate_lines
         printf 'sentinel announce-ip %s\nsentinel announce-port %s\n' "$ADDRESS" "$SENTINEL_LINK_PORT"
         service_lines "$learnt"

@@ -159,6 +159,7 @@ unset starting_shell
 server=$!
 trap on_stop TERM INT
 remember server
+start_revocations
 if [ "$KIND" = sentinel ]; then
     start_sentinel_jobs
 else

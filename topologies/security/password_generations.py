@@ -1,7 +1,7 @@
 """The passwords of a stack's users through a rotation, as Pulumi's state keeps them.
 
 A generated password changes when `rotate` asks for the next generation. An own password, one that the spec names a source for,
-changes when `up` reads another one. The old one then stays valid until its grace period ends.
+changes when `up` reads another one. An old password stays valid until its grace period ends.
 """
 
 import json
@@ -43,7 +43,7 @@ ALL_GENERATED = OwnPasswords()
 
 @dataclass(frozen=True)
 class _Passwords:
-    """The valid passwords of one user by generation, and the end of the grace period of those that an own password replaced."""
+    """The valid passwords of one user by generation, and the end of the grace period of those that were replaced."""
 
     valid: Mapping[int, str] = field(repr=False)
     in_use: int
@@ -124,7 +124,9 @@ def _next(user: str, before: _Passwords | None, wanted: Mapping[str, Any] | None
         if user in own.users and given is None:
             raise InvalidInput(f"user {user} has no password yet, and only `up` reads the one that the spec names")
         return _Passwords({ordered: given or _new_password()}, ordered)
-    ends = (now + timedelta(seconds=own.grace_seconds)).replace(microsecond=0)
+    rotating = wanted if wanted and wanted["phase"] == "use" else {}
+    grace_seconds = own.grace_seconds if user in own.users else rotating.get("grace_seconds", own.grace_seconds)
+    ends = (now + timedelta(seconds=grace_seconds)).replace(microsecond=0)
     again = {number: ends for number in before.expires if str(number) in own.unannounced.get(user, ())}
     after = replace(before, expires={**before.expires, **again})
     newest = max(ordered, *before.valid)
@@ -132,6 +134,8 @@ def _next(user: str, before: _Passwords | None, wanted: Mapping[str, Any] | None
         after = _replaced(after, given, newest + 1, ends)
     elif user not in own.users or ordered == before.in_use:  # a rotation may end the grace period of an own password early
         after = _rotated(after, wanted)
+        if rotating and after.in_use == ordered == max(after.valid):
+            after = _with_deadlines(after, ends, rotating.get("ends"))
     expired = {number for number, moment in after.expires.items() if moment <= now and number != after.in_use}
     valid = {number: password for number, password in after.valid.items() if number not in expired}
     return _Passwords(valid, after.in_use, {number: moment for number, moment in after.expires.items() if number in valid})
@@ -147,6 +151,15 @@ def _rotated(before: _Passwords, wanted: Mapping[str, Any] | None) -> _Passwords
     generations = next_generations(Generations(frozenset(before.valid), before.in_use), wanted)
     valid = {number: before.valid.get(number) or _new_password() for number in sorted(generations.valid)}
     return _Passwords(valid, generations.in_use, before.expires)
+
+
+def _with_deadlines(passwords: _Passwords, ends: datetime, latest: str | None) -> _Passwords:
+    """Old passwords without a deadline get `ends`. `latest` is the one that the rotation has named, if it has."""
+    expires = {number: passwords.expires.get(number, ends) for number in passwords.valid if number != passwords.in_use}
+    if latest:
+        limit = datetime.fromisoformat(latest).replace(microsecond=0)
+        expires = {number: min(moment, limit) for number, moment in expires.items()}
+    return replace(passwords, expires=expires)
 
 
 def _new_password() -> str:

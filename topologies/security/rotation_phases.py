@@ -14,6 +14,8 @@ from topologies.errors import InvalidInput
 from topologies.remedies import Remedy, advised
 
 ROTATION_PREFIX = "rotation-of-"
+WITHOUT_GRACE_SECONDS = 600.0
+"""Without a grace period, the next update revokes the old password. If that never comes, the nodes do so after this time."""
 Phase = Literal["accept", "use", "done"]
 """`accept`: the new secret is valid beside the old one, which is still in use. `use`: the new one is in use, the old one still
 valid. `done`: only the new one is valid."""
@@ -24,7 +26,10 @@ class _Frozen(BaseModel):
 
 
 class Rotation(_Frozen):
-    """The newest generation of a secret, and how far its introduction is. The grace period ends at `ends`, once it has begun."""
+    """The newest generation of a secret, and how far its introduction is. The grace period ends at `ends`, once it has begun.
+
+    That of a password begins within the update that puts the new one in use, so that nodes know its end whatever happens next.
+    """
 
     generation: int = Field(ge=1)
     phase: Phase = "accept"
@@ -51,6 +56,14 @@ class Rotation(_Frozen):
     def instruction(self) -> dict[str, Any]:
         """What providers need to know; the rest must not look like a change to them."""
         return {"generation": self.generation, "phase": self.phase}
+
+    @property
+    def grace(self) -> dict[str, Any]:
+        """What the provider of passwords also needs while the old one is valid."""
+        if self.phase != "use":
+            return {}
+        seconds = self.grace_seconds or WITHOUT_GRACE_SECONDS
+        return {"grace_seconds": seconds, **({"ends": self.ends.isoformat()} if self.ends else {})}
 
 
 class Rotations(_Frozen):
@@ -82,20 +95,39 @@ class Rotations(_Frozen):
         """Whether there is nothing to do until a grace period ends."""
         return self.unfinished and all(one.ends is not None for one in self._all if one.phase != "done")
 
-    def advanced(self, now: datetime, authority_ends: datetime | None = None) -> "Rotations":
+    def advanced(
+        self,
+        now: datetime,
+        authority_ends: datetime | None = None,
+        *,
+        password_ends: Mapping[str, datetime] | None = None,
+        update_seconds: float = 0.0,
+    ) -> "Rotations":
         """Applications learn a new password when it is in use, and a new authority before its certificates are.
 
-        The grace period of an authority that begins now lasts until `authority_ends` at most.
+        The grace period of an authority that begins now lasts until `authority_ends` at most. `password_ends` are the deadlines
+        that nodes have, by user. The grace period of a password grows by `update_seconds`, which pass before anybody can use it.
         """
         ca = self.ca and self.ca.advanced(now, grace_in="accept")
         if ca and ca != self.ca and authority_ends:
             ca = ca.ending_by(authority_ends)
-        passwords = {user: one.advanced(now, grace_in="use") for user, one in self.passwords.items()}
+        passwords = {}
+        for user, rotation in self.passwords.items():
+            following = rotation.advanced(now, grace_in="use")
+            if rotation.phase == "accept" and rotation.grace_seconds:
+                following = following.model_copy(update={"grace_seconds": rotation.grace_seconds + update_seconds})
+            elif rotation.phase == "use" and password_ends and user in password_ends:
+                following = following.ending_by(password_ends[user]).advanced(now, grace_in="use")
+            passwords[user] = following
         return self.model_copy(update={"passwords": passwords, "ca": ca})
 
     @property
     def for_passwords(self) -> dict[str, Any]:
-        return {user: one.instruction for user, one in self.passwords.items()}
+        return {user: rotation.instruction | rotation.grace for user, rotation in self.passwords.items()}
+
+    @property
+    def password_phases(self) -> dict[str, Any]:
+        return {user: rotation.instruction for user, rotation in self.passwords.items()}
 
     @property
     def for_certificates(self) -> dict[str, Any]:

@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping
 from dataclasses import replace
+from datetime import UTC, datetime
 
 from topologies.errors import CheckFailed, Unreachable
 from topologies.security.password_hashes import KEY_USER, server_hashes
@@ -22,13 +23,14 @@ from topologies.servers.write_ban import save_write_ban, ways_out_of_ban
 from topologies.spec.acl_syntax import Categories
 from topologies.spec.user_names import APPLICATION_USER, DEFAULT_USER, SERVICE_USERS
 from topologies.stack.consent import has_consent
-from topologies.stack.inventory import Access, NodeEntry
+from topologies.stack.inventory import Access, Login, NodeEntry
+from topologies.stack.old_passwords import as_of
 
 
 def users_for(node: NodeEntry, access: Access, is_closed: bool) -> dict[str, User]:
     """The users that a server should have, by name; no applications while it is closed for a restore."""
     rules = access.inventory.users.get("sentinel" if node.is_sentinel else "data", {})
-    also_valid = {user: _hashes(login.also_valid, user, access) for user, login in access.inventory.logins.items()}
+    also_valid = {user: _hashes(login.also_valid, user, access) for user, login in _logins(access).items()}
     declared = {
         user: declared_user(access.credentials.password(user), words, also_valid.get(user, ())) for user, words in rules.items()
     }
@@ -37,6 +39,11 @@ def users_for(node: NodeEntry, access: Access, is_closed: bool) -> dict[str, Use
     if access.inventory.has_passwordless_login:
         declared[DEFAULT_USER] = replace(declared[APPLICATION_USER], passwords=frozenset(), needs_no_password=True)
     return users_while_closed(declared) if is_closed else declared
+
+
+def _logins(access: Access) -> dict[str, Login]:
+    now = datetime.now(UTC)
+    return {user: as_of(login, now) for user, login in access.inventory.logins.items()}
 
 
 def _hashes(listed: frozenset[str], user: str, access: Access) -> list[str]:
@@ -80,7 +87,8 @@ def user_changes(link: Link, access: Access, wanted: Mapping[str, User]) -> tupl
     """By user what differs from the `wanted` ones, and the commands that change it. Nothing is changed yet.
 
     User by user, because ACL LOAD would let applications into a server that is closed for a restore. Connections of changed users
-    are closed, unless they `may_stay_connected`, or a rotation changes the passwords.
+    are closed, unless they `may_stay_connected`, or a rotation changes the passwords: the node closes those
+    itself (topologies/node/revocation.sh).
 
     Raises Unreachable while the server needs `default` as it is.
     """
@@ -95,7 +103,7 @@ def user_changes(link: Link, access: Access, wanted: Mapping[str, User]) -> tupl
         return {}, list(locking)
     if DEFAULT_USER in problems and _is_replaying(link):
         raise Unreachable(f"{link.node.name} is loading its data, which needs the user {DEFAULT_USER} as it is")
-    retired = {user: _hashes(login.retired, user, access) for user, login in access.inventory.logins.items()}
+    retired = {user: _hashes(login.retired, user, access) for user, login in _logins(access).items()}
     if APPLICATION_USER in retired:
         retired[DEFAULT_USER] = retired[APPLICATION_USER]
     rotated = {

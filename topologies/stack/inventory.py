@@ -125,7 +125,7 @@ class Login(_Frozen):
 
     `generation` counts the passwords, and the newest was `issued` at that moment (ISO 8601). Servers accept those in `also_valid`
     beside the one in `credentials`; `retired` are the last ones that were revoked. `expires` has, by generation, the end of the
-    grace period of each password that an own password has replaced.
+    grace period of each old password (`old_passwords.py`).
     """
 
     generation: int = 1

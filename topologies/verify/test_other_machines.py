@@ -28,7 +28,7 @@ def agents_of(inventory: Inventory) -> list[str]:
     return containers
 
 
-def test_no_other_machine_can_connect_to_a_node_or_an_endpoint(inventory: Inventory, engines: dict[str, Any]) -> None:
+def test_an_engine_that_lets_other_machines_in_is_reported(inventory: Inventory, engines: dict[str, Any]) -> None:
     names = list(open_servers(engines[LOCAL_HOST], inventory))
     assert not names, str(describe_open(names, inventory))
 

@@ -86,17 +86,18 @@ def test_a_password_from_a_file_through_a_change_and_a_leak(installation):
         file.unlink()
         run("rotate", "passwords", "--user", "admin", "--grace", "0s")  # its password masks the hash of the old one
         assert accepts(url, FIRST) and accepts(url, SECOND)
+        assert opened.client_id() == connection_id
         run("rotate", "passwords", "--user", "app", "--grace", "0s")
+        with redis.Redis.from_url(user.run("redis-topologies", "connection", "--url").strip()) as renewed:
+            assert str(connection_id) not in [client["id"] for client in renewed.client_list()]
         assert "wrong one" not in run("status"), "the wrong passwords of `verify` are not those of clients"
         assert accepts(url, SECOND) and not accepts(url, FIRST)
         assert "some clients still try a wrong one" in run("status")
 
         file.write_text(FIRST)
         run("up", "--set", "rotation.grace=2s")
-        assert accepts(url, FIRST) and accepts(url, SECOND)
         wait_until("the end of the grace period", lambda: "" if REVOKED in run("rotate", "--if-due") else "nothing was due", 120)
         assert accepts(url, FIRST) and not accepts(url, SECOND)
-        assert opened.client_id() == connection_id
         assert ids == {one.id for one in containers(stack) if one.status == "running"}
 
         state = [path for path in Path(user.env["HOME"], ".local").rglob("*") if path.is_file()]

@@ -117,7 +117,7 @@ def updating(stack: Stack) -> str:
 
 def test_a_killed_rotation_locks_nobody_out_and_the_next_call_continues(stack: Stack) -> None:
     former = stack.access()
-    command = [sys.executable, "scripts/rotate.py", "--stack", stack.name, "passwords", "--grace", "20s"]
+    command = [sys.executable, "scripts/rotate.py", "--stack", stack.name, "passwords", "--grace", "45s"]
     with subprocess.Popen(command, cwd=ROOT, env=stack.env, stderr=subprocess.PIPE, text=True, start_new_session=True) as begun:
         assert begun.stderr
         next(line for line in begun.stderr if "is used by" in line)

@@ -24,7 +24,7 @@ done
 say() {{ :; }}; die() {{ exit 78; }}; await() {{ :; }}; module_arguments() {{ :; }}; dated_server_conf() {{ echo server.conf; }}
 has_left() {{ false; }}; may_load_modules() {{ false; }}; keeps_stale_votes() {{ false; }}
 server_binary() {{ echo "$PWD/server"; }}
-remember() {{ :; }}
+remember() {{ :; }}; start_revocations() {{ :; }}
 # The server ends only after the supervisor has begun to wait for it.
 wait() {{ true > awaited; command wait "$@"; }}
 """

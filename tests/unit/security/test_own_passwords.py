@@ -153,7 +153,7 @@ def test_status_tells_the_end_of_the_grace_period_and_not_of_an_unfinished_rotat
     earlier = Rotations(passwords={"app": Rotation(generation=1, phase="done")})
     assert not is_unfinished(earlier, inventory)
     assert [*describe(earlier, inventory, Clock.moment)] == ["the old password of app is valid until 2027-01-01 01:00:00 UTC"]
-    assert "--if-due` revokes it" in "".join(describe(earlier, inventory, Clock.moment + timedelta(hours=1)))
+    assert [*describe(earlier, inventory, Clock.moment + timedelta(hours=1))] == [], "the nodes have revoked it"
 
 
 @pytest.mark.parametrize(

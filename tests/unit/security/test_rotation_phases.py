@@ -67,7 +67,7 @@ def test_the_passwords_of_an_earlier_release_stay_until_they_are_rotated() -> No
     assert accepted["logins"]["app"]["also_valid"] == [password_hash(new)]
     assert is_current(["admin", "app"], wanted, accepted)
 
-    used = credentials(["admin", "app"], {"app": {"generation": 2, "phase": "use"}}, accepted)
+    used = credentials(["admin", "app"], {"app": {"generation": 2, "phase": "use", "grace_seconds": 60}}, accepted)
     assert used["passwords"]["app"] == new
     assert used["logins"]["app"]["also_valid"] == [password_hash("first")]
 

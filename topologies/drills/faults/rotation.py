@@ -3,6 +3,7 @@
 import ssl
 from abc import abstractmethod
 from collections.abc import Mapping
+from datetime import UTC, datetime
 from functools import partial
 
 from topologies.drills import steady_state
@@ -67,8 +68,9 @@ class Rotate(Fault):
         self._is_unfinished = True
         begun = rotate(self._stack, self._begin(), self._report, wait=False)
         self._learn_logins()
-        if begun.unfinished:
-            self.scene.renew_logins(self.access, self._grace_seconds * SHARE_OF_GRACE)
+        if begun.ends:
+            seconds_left = (begun.ends - datetime.now(UTC)).total_seconds()
+            self.scene.renew_logins(self.access, max(0, min(seconds_left, self._grace_seconds)) * SHARE_OF_GRACE)
             self._continue()
             return f"applications had {self._grace_seconds:g} s to change"
         self._is_unfinished = False

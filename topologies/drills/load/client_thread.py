@@ -20,6 +20,7 @@ RESERVE_AHEAD = 500
 """Numbers are reserved this far ahead, so that the reservation has left the process before they are used."""
 LONGEST_SLEEP = 0.2
 REPEAT_SECONDS = 0.05
+CLOSED_BY_SERVER = ("closed", "reset", "ssleoferror")
 
 
 def names_of(settings: ClientSettings) -> dict[tuple[str, int], str]:
@@ -72,6 +73,8 @@ class ClientThread(threading.Thread):
         """How many writes were not acknowledged, by error."""
         self.last_acknowledged_start = 0
         self._renewal: tuple[float, ClientSettings] | None = None
+        self._expects_closing = False
+        """Whether its password has changed. Servers close its connections once when they revoke the old one."""
 
     def renew(self, settings: ClientSettings, seconds: float) -> None:
         """Have the client connect with other settings, `seconds` from now."""
@@ -137,6 +140,7 @@ class ClientThread(threading.Thread):
         renewal, every = self._renewal, self._settings.reconnect_every
         is_due = renewal is not None and time.monotonic() >= renewal[0]
         if renewal is not None and is_due:
+            self._expects_closing |= renewal[1].password != self._settings.password
             self._settings, self._renewal = renewal[1], None
             self._node_names |= names_of(self._settings)
         if is_due or (every and self.lane.client % 2 and (self._operation + int(self._phase * every)) % every == 0):
@@ -157,7 +161,10 @@ class ClientThread(threading.Thread):
         return self._client
 
     def _execute(self, *command: Any) -> Any:
-        """Run a command; with `patience_seconds`, repeat it after an error, each time on a new connection."""
+        """Run a command; with `patience_seconds`, repeat it after an error, each time on a new connection.
+
+        Without patience, it repeats only the one command whose connection a revocation has closed.
+        """
         deadline = time.monotonic() + self._settings.patience_seconds
         is_repeated = False
         while True:
@@ -166,7 +173,10 @@ class ClientThread(threading.Thread):
             except Exception as error:
                 if is_repeated and error_name(error) == ALREADY_WRITTEN:
                     return None  # the first attempt was done, only its answer was lost
-                if time.monotonic() >= deadline or self.stop.is_set():
+                _, name = classify(error, self._request.sends, self._settings.retries)
+                if self._expects_closing and name in CLOSED_BY_SERVER:
+                    self._expects_closing = False
+                elif time.monotonic() >= deadline or self.stop.is_set():
                     raise
             is_repeated = True
             self._disconnect()

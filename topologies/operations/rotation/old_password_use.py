@@ -16,6 +16,7 @@ from topologies.servers.replies import Reply, items, pairs, text
 from topologies.spec.durations import words_of
 from topologies.spec.user_names import APPLICATION_USER, DEFAULT_USER
 from topologies.stack.inventory import Inventory
+from topologies.stack.old_passwords import as_of
 
 RECENT_SECONDS = 3600
 """Refused logins that are older are not worth a word."""
@@ -48,14 +49,14 @@ class OldPasswordUse:
 
 def old_password_use(fleet: Fleet, inventory: Inventory) -> list[OldPasswordUse]:
     """What is known of users of applications while their old password is valid, or when somebody still tries it."""
+    now = datetime.now(UTC)
     rotated = {
-        user: login
+        user: as_of(login, now)
         for user, login in inventory.logins.items()
         if (login.also_valid or login.retired) and login.issued and user in (APPLICATION_USER, *inventory.declared.users)
     }
     if not rotated:
         return []
-    now = datetime.now(UTC)
     found = {
         user: OldPasswordUse(user, datetime.fromisoformat(login.issued), bool(login.also_valid))
         for user, login in rotated.items()

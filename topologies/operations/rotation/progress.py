@@ -18,7 +18,18 @@ def is_unfinished(rotations: Rotations, inventory: Inventory) -> bool:
 
 def is_waiting(rotations: Rotations, inventory: Inventory) -> bool:
     """Whether all that is left is the end of a grace period."""
-    return rotations.waiting and not _lacks_last_update(rotations, inventory)
+    return rotations.waiting and not (_lacks_last_update(rotations, inventory) or _lacks_deadline(rotations, inventory))
+
+
+def _lacks_deadline(rotations: Rotations, inventory: Inventory) -> bool:
+    """Whether the nodes would accept an old password for longer than its rotation says."""
+    for user, rotation in rotations.passwords.items():
+        login = inventory.logins.get(user)
+        if rotation.ends is None or login is None or not login.also_valid or login.generation != rotation.generation:
+            continue
+        if not login.expires or max(login.expires.values()) > rotation.ends:
+            return True
+    return False
 
 
 def _lacks_last_update(rotations: Rotations, inventory: Inventory) -> bool:
@@ -33,7 +44,7 @@ def _lacks_last_update(rotations: Rotations, inventory: Inventory) -> bool:
 
 def describe(rotations: Rotations, inventory: Inventory, now: datetime) -> Iterator[str]:
     """Until when applications have to take the new `connection`, and whether somebody has to continue the rotation."""
-    yield from _own_deadlines(inventory, now)
+    yield from _own_deadlines(rotations, inventory, now)
     if not is_unfinished(rotations, inventory):
         return
     yield from deadlines(rotations, now)
@@ -43,18 +54,17 @@ def describe(rotations: Rotations, inventory: Inventory, now: datetime) -> Itera
 
 
 def expired_passwords(inventory: Inventory, now: datetime) -> list[str]:
-    """The users with an old password that an own password has replaced, and that the next update revokes."""
+    """The users with an old password whose grace period has ended, and that is still in the stack's state."""
     return [user for user, login in inventory.logins.items() if any(moment <= now for moment in login.expires.values())]
 
 
-def _own_deadlines(inventory: Inventory, now: datetime) -> Iterator[str]:
-    expired = expired_passwords(inventory, now)
+def _own_deadlines(rotations: Rotations, inventory: Inventory, now: datetime) -> Iterator[str]:
+    """The running grace periods that no rotation knows of."""
     for user, login in inventory.logins.items():
-        if user in expired:
-            command = Remedy.ROTATE(inventory.stack, "--if-due").command()
-            yield f"an old password of {user} is still valid after its grace period; `{command}` revokes it"
-        elif login.expires:
-            yield f"the old password of {user} is valid until {_time(max(login.expires.values()))}"
+        rotation = rotations.passwords.get(user)
+        ends = max(login.expires.values(), default=now)
+        if ends > now and not (rotation and rotation.ends):
+            yield f"the old password of {user} is valid until {_time(ends)}"
 
 
 def deadlines(rotations: Rotations, now: datetime) -> Iterator[str]:

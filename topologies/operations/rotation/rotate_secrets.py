@@ -1,7 +1,8 @@
 """Carries a rotation out: one `pulumi up` for each phase, and the grace period between them.
 
 The phase is written into the stack's configuration before it takes effect. So whatever interrupts a rotation, it continues from
-there: with this command, or with any `pulumi up` for the phase that was interrupted.
+there: with this command, or with any `pulumi up` for the phase that was interrupted. Nodes revoke an old password at the end of
+the grace period even if nothing continues (`revocations.py`).
 """
 
 import time
@@ -71,8 +72,14 @@ def _end_of_grace(user: str, inventory: Inventory, grace_seconds: float) -> Rota
 
 
 def revoke_expired(stack: Stack, report: Report) -> bool:
-    """Revoke the old passwords that own ones have replaced, if their grace period has ended. Returns whether there were any."""
-    if not (users := expired_passwords(stack.access().inventory, now := datetime.now(UTC))):
+    """Remove old passwords from the stack's state when no rotation is left to do so. Returns whether there were any.
+
+    The nodes have revoked them already, unless an earlier release has deployed the stack.
+    """
+    now = datetime.now(UTC)
+    rotating = {user for user, rotation in stack.rotations().passwords.items() if rotation.phase != "done"}
+    users = [user for user in expired_passwords(stack.access().inventory, now) if user not in rotating]
+    if not users:
         return False
     update_stack(stack)
     if left := expired_passwords(stack.access().inventory, now):
@@ -164,19 +171,26 @@ def _continue(
     """Carry out the phase in the configuration, then each following one as soon as it is due."""
     told: set[str] = set()
     is_carried_out = is_waiting(rotations, stack.access().inventory) and _is_same_phase(before, rotations)
+    update_seconds = 0.0
     while True:
         if not is_carried_out:
+            began = time.monotonic()
             _carry_out(stack, rotations)
+            update_seconds = time.monotonic() - began
             report(_describe(before, rotations))
         now = datetime.now(UTC)
         for deadline in deadlines(rotations, now):
             if deadline not in told:
                 told.add(deadline)
                 report(deadline)
-        following = rotations.advanced(now, _latest_switch(stack.access().inventory, now))
+        inventory = stack.access().inventory
+        password_ends = {user: max(login.expires.values(), default=now) for user, login in inventory.logins.items()}
+        following = rotations.advanced(
+            now, _latest_switch(inventory, now), password_ends=password_ends, update_seconds=update_seconds
+        )
         if following != rotations:
             stack.store_rotations(following)
-            is_carried_out = _is_same_phase(rotations, following)
+            is_carried_out = _is_same_phase(rotations, following) and is_waiting(following, inventory)
             before, rotations = rotations, following
         elif waits(rotations):
             is_carried_out = True
@@ -193,7 +207,7 @@ def _latest_switch(inventory: Inventory, now: datetime) -> datetime | None:
 
 def _is_same_phase(one: Rotations, other: Rotations) -> bool:
     """Whether an update does the same for both."""
-    return (one.for_passwords, one.for_certificates) == (other.for_passwords, other.for_certificates)
+    return (one.password_phases, one.for_certificates) == (other.password_phases, other.for_certificates)
 
 
 def _carry_out(stack: Stack, rotations: Rotations) -> None:

@@ -13,14 +13,16 @@ from typing import Any
 import pulumi
 
 from topologies.errors import InvalidInput
-from topologies.provision.resources.running_program import running_home
+from topologies.provision.resources.running_program import running_home, running_settings
 from topologies.remedies import Message, Remedy, advised
+from topologies.security import rotation_phases
 from topologies.spec.durations import seconds_of
 from topologies.spec.fields.passwords import PasswordSource
 from topologies.spec.fields.stack import Spec
 from topologies.stack.deployed_spec import deployed_spec, own_changes
 from topologies.stack.kept import CONVERGENCE_TYPE, CREDENTIALS_TYPE
 from topologies.stack.pulumi_cli.failures import NoPassphrase, NoStack
+from topologies.stack.stack_config import PROJECT
 from topologies.stack.state_resources import State, outputs_of, own_resources
 from topologies.util.user_files import read_user_text
 
@@ -38,7 +40,7 @@ class _Missing(InvalidInput):
 
 def own_password_inputs(stack: str, spec: Spec, arguments: Arguments | None = None) -> dict[str, Any]:
     """The inputs `own` and `given`; see `OwnPasswords`. Raises InvalidInput for a password that is missing or unusable."""
-    if not spec.passwords:
+    if not (spec.passwords or _is_rotating(stack)):
         return {}
     state = _state()
     own = {
@@ -46,7 +48,7 @@ def own_password_inputs(stack: str, spec: Spec, arguments: Arguments | None = No
         "grace_seconds": seconds_of(spec.rotation.grace),
         "unannounced": unannounced(state, stack),
     }
-    if own_changes(stack) is not None:
+    if own_changes(stack) is not None or not spec.passwords:
         return {"own": own}
     deployed = deployed_spec(state, stack)
     given: dict[str, pulumi.Input[str]] = {}
@@ -59,6 +61,12 @@ def own_password_inputs(stack: str, spec: Spec, arguments: Arguments | None = No
                 raise
             pulumi.log.warn(f"{missing.message.reason}; {user} keeps the password that it has")
     return {"own": own, "given": pulumi.Output.secret(pulumi.Output.from_input(given).apply(json.dumps))}
+
+
+def _is_rotating(stack: str) -> bool:
+    """Whether a generated password may be in its grace period, and so be `unannounced`."""
+    rotations = rotation_phases.parse(running_settings(PROJECT).get(rotation_phases.config_key(stack)), stack)
+    return any(rotation.phase == "use" for rotation in rotations.passwords.values())
 
 
 def unannounced(state: State, stack: str) -> dict[str, list[str]]:
@@ -76,8 +84,8 @@ def announce_grace(stack: str, logins: Mapping[str, Any] | None) -> None:
     for user, login in (logins or {}).items():
         if ends := [datetime.fromisoformat(moment) for moment in login.get("expires", {}).values()]:
             pulumi.log.info(
-                f"the old password of {user} stays valid until {max(ends):%Y-%m-%d %H:%M:%S} UTC; after that, the next `up` or "
-                f"`{Remedy.ROTATE(stack, '--if-due').command()}` revokes it"
+                f"the old password of {user} stays valid until {max(ends):%Y-%m-%d %H:%M:%S} UTC; then the nodes of stack "
+                f"{stack} revoke it, and close that user's connections"
             )
 
 

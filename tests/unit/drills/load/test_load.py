@@ -223,13 +223,17 @@ class Server:
         """Nothing to close."""
 
 
-def run_client(settings: ClientSettings, server: Server, seconds: float, phase: float = 0.0) -> list[Record]:
+def run_client(
+    settings: ClientSettings, server: Server, seconds: float, phase: float = 0.0, renewed: ClientSettings | None = None
+) -> list[Record]:
     client = ClientThread(settings, LANE, phase)
     client._client = server
     client.declare(0)
     client.stop = StopAfter(server.clock, seconds)
     client.begin.set()
     with patch("topologies.drills.load.client_thread.time", server.clock):
+        if renewed:
+            client.renew(renewed, 0)
         client.run()
     return list(parse(f"{line}\n".encode() for line in client.lines))
 
@@ -255,6 +259,27 @@ def test_a_client_writes_numbered_entries_at_its_rate_and_records_each() -> None
     assert {op.outcome for op in found} == {"ok"}
     assert isinstance(records[1], Lane)
     assert records[2] == Reserve(3, 1000), "numbers are reserved before they are used"
+
+
+@pytest.mark.parametrize(
+    ("password", "error", "failures"),
+    [
+        ("new", redis.ConnectionError("Connection closed by server."), 1),
+        ("new", redis.TimeoutError("Timeout reading from socket"), 2),
+        ("new", redis.AuthenticationError("invalid username-password pair"), 2),
+        (SETTINGS.password, redis.ConnectionError("Connection closed by server."), 2),
+    ],
+)
+def test_a_new_password_excuses_one_closed_connection_and_nothing_else(password, error, failures) -> None:
+    def answer(number, _args):
+        if number in (5, 15):
+            raise error
+        return b"ok"
+
+    server = Server(answer)
+    with patch("topologies.drills.load.connections.connect", return_value=server):
+        records = run_client(with_(rate=200.0), server, 0.5, renewed=with_(rate=200.0, password=password))
+    assert len([op for op in operations(records) if op.outcome != "ok"]) == failures
 
 
 def test_a_stall_does_not_hide_latency() -> None:
