@@ -7,6 +7,7 @@ from zoneinfo import ZoneInfo
 from hypothesis import given
 from hypothesis import strategies as some
 
+from tests.unit.backup.test_backup_parts import manifest
 from topologies.backup.repository.catalogue import BackupEntry
 from topologies.backup.repository.retention import decide_retention, last_verified
 from topologies.spec.fields.backup import Retention
@@ -153,3 +154,28 @@ def test_a_failed_attempt_is_shown_until_a_complete_backup_follows() -> None:
     failed, later = entry(NOW - timedelta(hours=2), "failed"), entry(NOW - timedelta(hours=1))
     assert decide_retention([failed], Retention(), ZONE, NOW)[0].keep
     assert [one.keep for one in decide_retention([failed, later], Retention(), ZONE, NOW)] == [False, True]
+
+
+ONLY_THE_LAST = Retention(last=1, daily=0, weekly=0, monthly=0)
+
+
+def kept_of(backups, now=NOW, is_scheduled=False):
+    """`backups` are fields of manifests, an hour apart and the last one at NOW; returns the places of those that are kept."""
+    known = [entry(NOW - timedelta(hours=hours)) for hours in reversed(range(len(backups)))]
+    manifests = {}
+    for made, fields in zip(known, backups, strict=True):
+        manifests[made.id] = manifest((), id=made.id, began=made.at.timestamp(), **fields)
+    decisions = decide_retention(known, ONLY_THE_LAST, ZONE, now, manifests=manifests, is_scheduled=is_scheduled)
+    return [place for place, decision in enumerate(decisions) if decision.keep]
+
+
+def test_the_last_backup_of_a_former_version_stays_for_thirty_days():
+    backups = [{"version": version} for version in ("8.0.1", "8.0.2", "8.0.3", "8.8.0", "8.8.0")]
+    assert kept_of(backups, NOW + timedelta(days=29)) == [2, 4]
+    assert kept_of(backups, NOW + timedelta(days=30)) == [4]
+
+
+def test_only_a_person_prunes_what_was_made_without_a_schedule():
+    backups = [{"spec": {"backup": {"schedule": schedule}}} for schedule in (None, None, "0 3 * * *", "0 3 * * *")]
+    assert kept_of(backups, is_scheduled=True) == [0, 1, 3]
+    assert kept_of(backups) == [3]

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.unit.backup.test_backup_parts import manifest
 from tests.unit.projects import checkout
 from topologies.backup.job.job_context import JobContext
 from topologies.backup.job.protocol import ExportKey, ImportKey, Prune
@@ -41,6 +42,7 @@ def job(folder: Path, monkeypatch: pytest.MonkeyPatch, backups: StackBackups | N
     found = JobContext(request, BackupHome(folder), lambda _: None)
     monkeypatch.setattr(found, "entries", lambda: list(KNOWN))
     monkeypatch.setattr(found, "damage", lambda _: "")
+    monkeypatch.setattr(found, "complete_manifest", lambda entry: manifest((), id=entry.id))
     monkeypatch.setattr(pruning, "read_completely", lambda *_: None)
     return found
 

@@ -97,7 +97,7 @@ def _verify(job: JobContext, state: AgentState) -> AgentState:
 
 
 def _prune(job: JobContext, state: AgentState) -> AgentState:
-    decisions = pruning.prune(job, Prune(dry_run=False, just_verified=state.just_verified))
+    decisions = pruning.prune(job, Prune(dry_run=False, just_verified=state.just_verified, is_scheduled=True))
     removed = [decision.id for decision in decisions if not decision.keep]
     _log(f"pruned {', '.join(removed) or 'nothing'}")
     return state.without("prune")

@@ -5,6 +5,7 @@ them.
 """
 
 import contextlib
+import re
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import replace
@@ -143,7 +144,8 @@ def _manifest(
     inventory: Inventory, backup_id: str, began: float, nodes: dict[str, NodeReport | ToolkitError],
     snapshots: ShardSnapshots, shard_count: int, settings: BackupSettings, failure: BaseException | None,
 ) -> Manifest:  # fmt: skip
-    versions = sorted({one.info.version for one in nodes.values() if isinstance(one, NodeReport)})
+    running = {one.info.version for one in nodes.values() if isinstance(one, NodeReport)}
+    versions = sorted(running, key=lambda version: [int(number) for number in re.findall(r"\d+", version)])
     records = _in_order(snapshots.records)
     reason = None if failure is None else _reason(failure)
     return Manifest(

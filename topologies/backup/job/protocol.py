@@ -35,6 +35,8 @@ class JobSetup(BaseModel):
     time_zone_rules: str | None = None
     inventory: Inventory | None = None
     passwords: dict[str, str] = Field(default_factory=dict, repr=False)
+    proxy: dict[str, str] = Field(default_factory=dict, repr=False)
+    """The variables with which restic reaches a remote repository. They may hold a password."""
 
     @property
     def users(self) -> dict[str, str]:
@@ -180,6 +182,7 @@ class Prune(Request[list[PruneDecision]]):
     is_background = locks_repository = True
     dry_run: bool
     just_verified: str | None = None
+    is_scheduled: bool = False
 
 
 @dataclass(frozen=True)

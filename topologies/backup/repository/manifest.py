@@ -90,6 +90,16 @@ class Manifest(_Record):
         return INTERRUPTED if reason == "KeyboardInterrupt" else reason
 
     @property
+    def release(self) -> str:
+        """The engine and its version without the patch number: redis 8.0."""
+        return f"{self.engine} {'.'.join(self.version.split('.')[:2])}"
+
+    @property
+    def had_schedule(self) -> bool:
+        """Whether the stack had a backup schedule when this backup was made."""
+        return bool(self.spec.get("backup", {}).get("schedule"))
+
+    @property
     def keys(self) -> int:
         return sum(shard.keys for shard in self.shards)
 

@@ -20,21 +20,34 @@ def prune(job: JobContext, request: protocol.Prune) -> list[PruneDecision]:
     with job.home.lock("prune"):
         with job.reading_catalogue():
             known = job.own_entries()
-        decisions = _decide_by_reading(job, known, request.just_verified)
+        decisions = _decide_by_reading(job, known, request)
         if not request.dry_run:
             _apply(job, decisions)
         return [PruneDecision(one.entry.id, one.entry.state, one.keep, list(one.reasons)) for one in decisions]
 
 
-def _decide_by_reading(job: JobContext, known: Sequence[BackupEntry], just_verified: str | None) -> list[RetentionDecision]:
+def _decide_by_reading(job: JobContext, known: Sequence[BackupEntry], request: protocol.Prune) -> list[RetentionDecision]:
     """Decide again until the backups that the decision relies on have been read. Raises if the repository does not answer."""
     damaged = {entry.id for entry in known if job.damage(entry)}
     doubted = job.failed_readings.all().keys()
-    sound = {just_verified} - doubted
+    sound = {request.just_verified} - doubted
     now = datetime.now(UTC)
     restored = job.home.restored_since((now - KEPT_AFTER_RESTORE).timestamp())
+    manifests = {}
+    for entry in known:
+        if entry.is_restorable and entry.id not in damaged:
+            manifests[entry.id] = job.complete_manifest(entry)
     while True:
-        decisions = decide_retention(known, job.settings.retention, job.zone, now, damaged, restored)
+        decisions = decide_retention(
+            known,
+            job.settings.retention,
+            job.zone,
+            now,
+            damaged,
+            restored,
+            manifests=manifests,
+            is_scheduled=request.is_scheduled,
+        )
         unread = [entry for entry in relied_on(decisions, damaged, doubted) if entry.id not in sound]
         if not unread:
             return decisions

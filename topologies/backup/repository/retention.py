@@ -1,20 +1,24 @@
 """Decides which backups are kept, and why. Pure; `pruning.py` carries it out.
 
 The rules are restic's: the last backup of each hour, day, ISO week and month counts, for as many of these as have one. In
-addition the newest complete backup, the last verified one and those that were restored lately always stay. Damaged backups count
-for no rule, so that no good one is removed because of them, and stay until a newer one was verified. Suspect backups
-displace none either: the rules are applied once with them and once without.
+addition the newest complete backup, the last verified one, the last one of a former server version and those that were restored
+lately always stay. Damaged backups count for no rule, so that no good one is removed because of them, and stay until a newer one
+was verified. Suspect backups displace none either: the rules are applied once with them and once without.
 """
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta, tzinfo
+from itertools import pairwise
 
 from topologies.backup.repository.catalogue import BackupEntry
+from topologies.backup.repository.manifest import Manifest
 from topologies.spec.fields.backup import Retention
 
 KEPT_AFTER_RESTORE = timedelta(days=7)
 """How long a restored backup is kept. An interrupted restore may have replaced the data, and needs the same backup again."""
+KEPT_AFTER_UPGRADE = timedelta(days=30)
+"""How long the last backup of a former server version is kept. That version usually cannot read the later ones."""
 
 
 @dataclass(frozen=True)
@@ -36,11 +40,12 @@ _PERIODS: tuple[tuple[str, Callable[[datetime], object]], ...] = (
 
 def decide_retention(
     entries: Iterable[BackupEntry], retention: Retention, zone: tzinfo, now: datetime, damaged: Collection[str] = (),
-    restored: Collection[str] = (),
+    restored: Collection[str] = (), manifests: Mapping[str, Manifest] | None = None, is_scheduled: bool = False,
 ) -> list[RetentionDecision]:  # fmt: skip
     """Decide for each backup, oldest first, whether to keep it.
 
-    Calendar periods use `zone`. `damaged` and `restored` are the ids of damaged and recently restored backups.
+    Calendar periods use `zone`. `damaged` and `restored` are the ids of damaged and recently restored backups. `manifests`
+    are by id. A prune that `is_scheduled` keeps the backups from times without a schedule, because nobody expected it then.
     """
     known = sorted(entries, key=lambda entry: entry.id)
     complete = [entry for entry in known if entry.is_restorable and entry.id not in damaged]
@@ -56,6 +61,13 @@ def decide_retention(
     for entry in complete:
         if entry.id in restored:
             kept[entry.id].append("restored lately")
+    manifests = manifests or {}
+    for former in _last_of_former_versions([manifests[entry.id] for entry in trusted if entry.id in manifests]):
+        if now - former.at < KEPT_AFTER_UPGRADE:
+            kept[former.id].append(f"the last of {former.release}")
+    for entry in complete:
+        if is_scheduled and entry.id in manifests and not manifests[entry.id].had_schedule:
+            kept[entry.id].append("made by hand, before there was a schedule")
     newest = complete[-1].id if complete else None
     failed = [entry.id for entry in known if entry.state == "failed" and (newest is None or entry.id > newest)]
     damaged_complete = {entry.id for entry in known if entry.is_restorable} & set(damaged)
@@ -63,6 +75,10 @@ def decide_retention(
         _decide_damaged(entry, verified) if entry.id in damaged_complete else _decide(entry, kept[entry.id], failed[-1:])
         for entry in known
     ]
+
+
+def _last_of_former_versions(manifests: Sequence[Manifest]) -> list[Manifest]:
+    return [manifest for manifest, following in pairwise(manifests) if manifest.release != following.release]
 
 
 def _kept_by_rules(
