@@ -243,6 +243,7 @@ class ConvergenceProvider(_Provider):
         return UpdateResult(outs=_converged(_olds, _news))
 
     def delete(self, _id: str, _props: dict[str, Any]) -> None:
+        from topologies.backup.lasting_volumes import remove_keeper  # noqa: PLC0415
         from topologies.docker.state.state_guard import StateGuard, answering_engines  # noqa: PLC0415
         from topologies.operations.converge.temporary_replicas import remove_leftover_replicas  # noqa: PLC0415
         from topologies.stack.inventory import Inventory  # noqa: PLC0415
@@ -255,6 +256,7 @@ class ConvergenceProvider(_Provider):
             keep(home, only=inventory.stack)
             guard.save_beside_data()
         remove_leftover_replicas(inventory)
+        remove_keeper(inventory.stack, lambda line: print(line, flush=True))
 
     def read(self, id_: str, props: dict[str, Any]) -> ReadResult:
         from topologies.health.gather import describe_drift  # noqa: PLC0415
@@ -510,6 +512,7 @@ def _hand_back(olds: dict[str, Any], news: dict[str, Any], report: "Report") -> 
 
 
 def _converged(olds: dict[str, Any], news: dict[str, Any]) -> dict[str, Any]:
+    from topologies.backup.lasting_volumes import keep_volumes  # noqa: PLC0415
     from topologies.docker.volumes.left_volumes import mark_left_volumes  # noqa: PLC0415
     from topologies.operations.converge.address_changes import address_changes  # noqa: PLC0415
     from topologies.operations.converge.scaling import reshape  # noqa: PLC0415
@@ -523,6 +526,7 @@ def _converged(olds: dict[str, Any], news: dict[str, Any]) -> dict[str, Any]:
 
     end_with_parent()
     access, kept = _access(news), dict[str, Any]()
+    keep_volumes(access.inventory.stack, access.inventory.declared.backup, report)
     if absent := (news.get("standing") or {}).get("absent"):
         from topologies.operations.converge.without_hosts import converge_without  # noqa: PLC0415
 

@@ -18,6 +18,10 @@ def agent_container(stack: str) -> str:
     return f"redis-{stack}-backup-agent"
 
 
+def keeper_container(stack: str) -> str:
+    return f"redis-{stack}-backup-keeper"
+
+
 def file_server_container(stack: str) -> str:
     return f"redis-{stack}-file-server"
 

@@ -11,6 +11,7 @@ from typing import Any
 
 import pulumi
 
+from topologies.backup.lasting_volumes import agent_volumes, create_volumes
 from topologies.docker.engine.agent_engine import this_engine
 from topologies.docker.engine.docker_cli import require_no_other_context
 from topologies.docker.engine.docker_client import address_of, clients_of
@@ -274,10 +275,12 @@ def _describe_replacement(update: Update, reason: str = "") -> str:
 
 
 def _prepare_folders(plan: Plan, clients: Clients, is_deployed: bool) -> None:
-    """Check the folder of the backups, and create the volumes in that of the data. Pulumi takes those over like kept ones."""
+    """Prepare the place of the backups, and create the volumes in the data's folder. Pulumi takes those over like kept ones."""
     spec = plan.spec
     if spec.backup.is_folder and spec.backup.needs_agent and not is_deployed:
         require_shared_folder(spec.backup.repository, "backup.repository", CLIENT_IMAGE)
+    if spec.backup.needs_agent and not pulumi.runtime.is_dry_run():
+        create_volumes(plan.stack, *agent_volumes(plan.stack, spec.backup))
     if spec.data.folder and not pulumi.runtime.is_dry_run():
         for host, client in clients.items():
             for node in plan.on_host(host).data_nodes:

@@ -32,6 +32,7 @@ def job(monkeypatch):
         monkeypatch.setattr(run_job, "run_command", lambda _: [sys.executable, "-c", "\n".join(steps)])
 
     monkeypatch.setattr(run_job, "pack", lambda _: b"code")
+    monkeypatch.setattr(run_job, "create_volumes", lambda *_: None)
     monkeypatch.setattr(run_job, "docker_client", lambda _: MagicMock())
     return answering
 

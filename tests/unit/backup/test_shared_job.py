@@ -33,6 +33,7 @@ def started(monkeypatch):
     found, command = [], [sys.executable, "-c", JOB, manifest(WHOLE).model_dump_json()]
     monkeypatch.setattr(jobs, "run_command", lambda description: found.append(description) or command)
     monkeypatch.setattr(jobs, "pack", lambda _: b"code")
+    monkeypatch.setattr(jobs, "create_volumes", lambda *_: None)
     monkeypatch.setattr(jobs, "docker_client", lambda _: MagicMock())
     monkeypatch.setattr(by_files.StackEngines, "absent", lambda *_: [])
     return found

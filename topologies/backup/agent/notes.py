@@ -15,13 +15,13 @@ from topologies.docker.containers import owned_objects
 from topologies.docker.containers.container import NO_NETWORK, ROOT, ContainerDescription, Mount, run_container
 from topologies.docker.containers.node_containers import run_script
 from topologies.docker.engine.docker_client import docker_client
-from topologies.docker.images.provide import provide_image
 from topologies.errors import ToolkitError, Unreachable
 from topologies.plan.nodes import CLIENT_IMAGE
 from topologies.remedies import Remedy
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.inventory import Inventory
 
+PURPOSE = "backup notes"
 ANSWER_SECONDS = 15
 READ_NOTES = f"""
 for _ in 1 2 3 4 5 6 7 8 9 10; do [ -e {ALIVE} ] && break; sleep 0.5; done
@@ -49,14 +49,14 @@ def _look_without_agent(inventory: Inventory) -> BackupHealth:
     reader = ContainerDescription(
         image=CLIENT_IMAGE,
         command=["sh", "-c", f"cat {HOME}/{STATUS} 2>/dev/null || echo '{{}}'"],
-        labels=owned_objects.labels("backup notes", stack),
+        labels=owned_objects.labels(PURPOSE, stack),
         user=ROOT,
         mounts=[Mount(home_volume(stack), str(HOME))],
         network=NO_NETWORK,
     )
     try:
         with closing(docker_client(LOCAL_HOST, ANSWER_SECONDS)) as client:
-            provide_image(client, CLIENT_IMAGE)
+            owned_objects.remove_abandoned(client, PURPOSE, stack)
             status = json.loads(run_container(client, reader))
     except (ToolkitError, DockerException, OSError, ValueError) as error:
         return BackupHealth("", hints=(f"it is unknown whether a backup is damaged: {error!s}",))

@@ -24,6 +24,7 @@ from topologies.backup.docker_objects import (
     LOCAL,
     home_volume,
     repository_mount,
+    repository_volume,
 )
 from topologies.backup.job.priority import LOW_SHARES, raised_when_starving
 from topologies.backup.job.protocol import (
@@ -44,6 +45,7 @@ from topologies.backup.job.protocol import (
     encode,
 )
 from topologies.backup.job.resource_limits import MEMORY_MIB
+from topologies.backup.lasting_volumes import create_volumes, keep_volumes
 from topologies.backup.repository.manifest import Manifest
 from topologies.backup.stack_backups import StackBackups
 from topologies.docker.containers import owned_objects
@@ -65,6 +67,7 @@ from topologies.monitoring.operations import mark_operation
 from topologies.plan.nodes import CLIENT_IMAGE
 from topologies.remedies import Advice
 from topologies.spec.host_names import LOCAL_HOST
+from topologies.stack.ownership import THROWAWAY_OWNER
 from topologies.util.byte_sizes import format_bytes
 from topologies.util.progress import Report
 
@@ -121,6 +124,11 @@ class JobContainer:
             provide_image(client, CLIENT_IMAGE)
         if request.reads_nodes and backups.settings.is_folder:  # what is in the wrong place can still be restored
             require_shared_folder(backups.settings.repository, "backup.repository", CLIENT_IMAGE)
+        mounted = {mount.source for mount in job_description(backups, request, 0).mounts}
+        lasting = (home_volume(backups.stack), repository_volume(backups.stack))
+        create_volumes(backups.stack, *(name for name in lasting if name in mounted))
+        if request.reads_nodes and backups.access and backups.owner != THROWAWAY_OWNER:
+            keep_volumes(backups.stack, backups.settings, lambda text: handle(Line(text)))
         refusal = ""
         for number in range(len(JOB_OCTETS)):
             container = job_description(backups, request, number)
