@@ -10,7 +10,7 @@ import time
 import zlib
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor, wait
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from itertools import chain
 
 from topologies.backup.job.protocol import Transfer, Watch
@@ -18,6 +18,7 @@ from topologies.backup.job.resource_limits import RateLimit
 from topologies.backup.job.snapshot_copies import SnapshotCopies
 from topologies.backup.job.snapshot_stream import SnapshotStream, StreamBroken
 from topologies.backup.job.source_nodes import SnapshotSource, offset_of
+from topologies.backup.job.spool import Spool
 from topologies.backup.repository.catalogue import shard_file, tags_of
 from topologies.backup.repository.manifest import ShardRecord
 from topologies.backup.repository.restic import Repository
@@ -126,7 +127,7 @@ class ShardSnapshots:
         checksum, size, reported_at = hashlib.sha256(), 0, 0.0
         inventory = self._access.inventory
         tags = tags_of(inventory.stack, self._backup_id, "shard", shard=str(source.shard), owner=inventory.owner)
-        with self._stream(source) as stream:
+        with self._stream(source) as stream, ExitStack() as spooling:
             self._may_begin.wait()
             self._require_others(source)
             began, forked_at = time.time(), [0.0]
@@ -139,6 +140,8 @@ class ShardSnapshots:
                 self._has_begun()
 
             chunks: Iterator[bytes | memoryview] = stream.chunks(on_first)
+            if folder := self._repository.waiting_folder:
+                chunks = iter(spooling.enter_context(Spool(chunks, folder)))
             head = beginning(chunks)
             with self._uploads, self._repository.store(shard_file(source.shard), tags, compress=is_compressible(head)) as upload:
                 for chunk in chain((head,), chunks):

@@ -25,8 +25,8 @@ SEGMENT_FILE, BASE_FILE = "segment", "base"
 PIECE_TAG = "piece:"
 """The beginning of the tag of a piece: `piece:PATH@OFFSET=SIZE`."""
 ANSWER_SECONDS = 60.0
-STORE_SECONDS, STORE_BYTES_PER_SECOND = 30.0, 1e6
-"""Limits for storing an entry. restic itself tries for 15 minutes to reach a server that is down."""
+STORE_SECONDS, STORE_BYTES_PER_SECOND = 30.0, 1e5
+"""Limits for storing an entry, which allow for a slow link that backups use too. restic would retry for 15 minutes."""
 FETCH_TRIES = 3
 NO_REPACK = ("prune", "--max-repack-size", "0")
 """Removes whole packs only. That is enough, because each segment has packs of its own."""

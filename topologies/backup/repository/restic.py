@@ -10,6 +10,7 @@ import os
 import re
 import signal
 import subprocess
+import tempfile
 import threading
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -129,10 +130,17 @@ class Repository:
         locks = Path(self.location) / "locks"
         return not locks.is_dir() or any(locks.iterdir())
 
+    @property
+    def waiting_folder(self) -> Path | None:
+        """Where data waits on the Docker host's disk for a repository that may be slow; None for one on that disk."""
+        return None if self._is_on_docker_disk() else self._password_file.parent
+
+    def _is_on_docker_disk(self) -> bool:
+        return self.is_laid_out() and Path(self.location).stat().st_dev == self._password_file.parent.stat().st_dev
+
     def require_room(self) -> None:
         """Raise Unreachable if a local repository shares the servers' disk and only their reserve is still free."""
-        place, home = Path(self.location), self._password_file.parent
-        if self.is_laid_out() and place.stat().st_dev == home.stat().st_dev and is_left_to_servers(place):
+        if self._is_on_docker_disk() and is_left_to_servers(Path(self.location)):
             raise Unreachable(
                 "the repository is on the disk of the servers, which is nearly full, and they need the rest: without it they "
                 "refuse all writes. Free disk space, or use another backup.repository",
@@ -235,14 +243,19 @@ class Repository:
         marks = [word for key, value in tags.items() for word in ("--tag", f"{key}={value}")]
         how = ("--compression", "auto" if compress else "off")
         arguments = ("backup", "--stdin", "--stdin-filename", name, "--host", HOST, "--json", "--force", *how, *marks)
-        return self._open(*arguments, stdin=subprocess.PIPE)
+        # restic assembles packs in TMPDIR, and keeps about 100 MB there while it waits. The container's own is in memory.
+        folder = self.waiting_folder
+        return self._open(*arguments, stdin=subprocess.PIPE, variables={"TMPDIR": str(folder)} if folder else {})
 
-    def _open(self, *arguments: str, stdin: int = subprocess.DEVNULL) -> "subprocess.Popen[bytes]":
+    def _open(
+        self, *arguments: str, stdin: int = subprocess.DEVNULL, variables: Mapping[str, str] | None = None
+    ) -> "subprocess.Popen[bytes]":
         command, pipe = self._command(arguments), subprocess.PIPE
+        environment = {**self._environment, **(variables or {})}
         try:
-            return subprocess.Popen(command, env=self._environment, stdin=stdin, stdout=pipe, stderr=pipe, pipesize=PIPE_BYTES)
+            return subprocess.Popen(command, env=environment, stdin=stdin, stdout=pipe, stderr=pipe, pipesize=PIPE_BYTES)
         except PermissionError:  # the pipe size limit may be lower for non-root users
-            return subprocess.Popen(command, env=self._environment, stdin=stdin, stdout=pipe, stderr=pipe)
+            return subprocess.Popen(command, env=environment, stdin=stdin, stdout=pipe, stderr=pipe)
 
     def _command(self, arguments: Sequence[str]) -> list[str]:
         no_cache = () if self._cache else ("--no-cache",)
@@ -276,9 +289,7 @@ class Repository:
                 "(an abandoned lock is removed when it is 30 minutes old)"
             )
         if "no space left" in errors.lower():
-            prune = advised("some room", Remedy.PRUNE_BACKUPS(when="to delete backups that have expired"))
-            cure = "a few megabytes there by other means" if doing in ("forget", "prune") else prune
-            return Unreachable(f"the repository at {self.place} is full; free ", cure)
+            return self._name_full_disk(output, errors, doing)
         was_stopped = code < 0 or code == INTERRUPTED
         if doing in READING and not was_stopped and self.answers():
             return CheckFailed(f"the repository at {self.place} is damaged: {errors}")
@@ -288,6 +299,16 @@ class Repository:
                 "write to the folder, or set backup.repository to `volume`"
             )
         return Unreachable(f"restic {doing} failed on the repository at {self.place}: {errors}")
+
+    def _name_full_disk(self, output: str, errors: str, doing: str) -> Unreachable:
+        """restic also writes to the stack's home and to the container's memory. The path of the file tells which is full."""
+        if re.search(rf" {re.escape(str(self._password_file.parent))}/(restic-temp-|[\w-]*cache/)", output):
+            return Unreachable(f"the disk of the Docker host is full, where restic has its own files; free some room: {errors}")
+        if f" {tempfile.gettempdir()}/restic-" in output:
+            return Unreachable(f"restic's temporary files do not fit into the memory of its container: {errors}")
+        prune = advised("some room", Remedy.PRUNE_BACKUPS(when="to delete backups that have expired"))
+        cure = "a few megabytes there by other means" if doing in ("forget", "prune") else prune
+        return Unreachable(f"the repository at {self.place} is full; free ", cure)
 
 
 class Upload:
