@@ -4,7 +4,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from topologies.backup.job.protocol import JobSetup
-from topologies.spec.fields.backup import BackupSettings
+from topologies.docker.engine.docker_context import container_proxies
+from topologies.spec.fields.backup import SFTP, BackupSettings
 from topologies.spec.time_zones import zone_rules
 from topologies.stack.inventory import Access, Inventory
 
@@ -30,6 +31,7 @@ class StackBackups:
         return self.access.inventory.owner if self.access else self.configured_owner
 
     def setup(self) -> JobSetup:
+        uses_http = self.settings.is_remote and not self.settings.repository.startswith(SFTP)
         return JobSetup(
             stack=self.stack,
             stack_owner=self.owner,
@@ -37,6 +39,7 @@ class StackBackups:
             time_zone_rules=zone_rules(self.settings.time_zone),
             inventory=_reachable(self.access.inventory) if self.access else None,
             passwords={"backup": self.access.credentials.password("backup")} if self.access else {},
+            proxy=container_proxies() if uses_http else {},
         )
 
 

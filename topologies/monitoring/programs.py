@@ -13,7 +13,7 @@ from topologies.monitoring import image
 from topologies.monitoring.container_config import TEMPLATES, alertmanager_config, prometheus_config
 from topologies.monitoring.image import RUN
 from topologies.monitoring.lasting_connection import Server
-from topologies.monitoring.receivers import Receiver, split
+from topologies.monitoring.receivers import Receiver, split, through_proxy
 
 Stacks = Mapping[str, Mapping[str, Any]]
 """Registrations by stack. One of an earlier release lacks the newer parts until the next `up` of its stack."""
@@ -75,7 +75,11 @@ def servers(stacks: Stacks) -> list[Server]:
 
 def receivers(stacks: Stacks) -> list[Receiver]:
     """Every receiver of every stack."""
-    return [receiver for name, stack in stacks.items() for receiver in split(name, stack["receivers"], stack.get("heartbeat"))]
+    found = []
+    for name, stack in stacks.items():
+        for receiver in split(name, stack["receivers"], stack.get("heartbeat")):
+            found.append(through_proxy(receiver, stack.get("proxy", {})))
+    return found
 
 
 def write_files(stacks: Stacks) -> None:

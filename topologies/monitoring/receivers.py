@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 from urllib.parse import urlsplit
 
@@ -99,6 +99,18 @@ def split(stack: str, block: Block, heartbeat: str | None = None) -> Iterator[Re
             yield Receiver(stack, name if number == 1 else f"{name}-{number}", kind, _without_starttls_in_tls(entry))
     if heartbeat:
         yield Receiver(stack, HEARTBEAT, "webhook" + CONFIGS, {"url": heartbeat, "send_resolved": False})
+
+
+def through_proxy(receiver: Receiver, proxy: Mapping[str, str]) -> Receiver:
+    """Give a receiver the proxy variables of the machine that deployed it, unless it uses no HTTP or has its own proxy."""
+    http_config = receiver.settings.get("http_config", {})
+    urls = [value for name, value in receiver.settings.items() if name.endswith("url") and isinstance(value, str)]
+    is_plain = any(url.startswith("http:") for url in urls)
+    address = proxy.get("http_proxy" if is_plain else "https_proxy")
+    if not address or receiver.kind == "email" + CONFIGS or any("proxy" in name for name in http_config):
+        return receiver
+    chosen = {"proxy_url": address if "://" in address else f"http://{address}", "no_proxy": proxy["no_proxy"]}
+    return replace(receiver, settings={**receiver.settings, "http_config": {**http_config, **chosen}})
 
 
 def _without_starttls_in_tls(entry: Mapping[str, Any]) -> Mapping[str, Any]:

@@ -4,8 +4,10 @@ import json
 from collections.abc import Mapping
 from typing import Any
 
+from topologies.docker.engine.docker_context import container_proxies
 from topologies.monitoring.alerts import rules
 from topologies.monitoring.image import AUTHORITY_NOTICE, ELSEWHERE
+from topologies.monitoring.networking import MACHINE
 from topologies.monitoring.receivers import receiver_block
 from topologies.monitoring.targets import USER, backup_targets, disk_targets, endpoint_targets, scrape_targets
 from topologies.operations.rotation.authority import authority_term
@@ -30,4 +32,7 @@ def registration(outputs: Mapping[str, Any], passwords: Mapping[str, str], setti
         "receivers": receiver_block(settings),
         "heartbeat": settings.heartbeat and settings.heartbeat.get_secret_value(),
     }
+    proxy = container_proxies()
+    if proxy and (content["receivers"] or content["heartbeat"]):
+        content["proxy"] = {**proxy, "no_proxy": f"{proxy['no_proxy']},{MACHINE}"}
     return json.dumps(content, sort_keys=True)

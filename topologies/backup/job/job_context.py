@@ -54,7 +54,10 @@ class JobContext:
             self.home.write(CA_FILE, self.settings.ca)
         home = self.home
         mounted = self.settings.repository if self.settings.is_folder else f"volume {repository_volume(self.stack)}"
-        return Repository(location, home.password_file, home.folder / cache, home.secrets, ca_file, self._give_to_owner, mounted)
+        return Repository(location, home.password_file, home.folder / cache, self._secrets, ca_file, self._give_to_owner, mounted)
+
+    def _secrets(self) -> dict[str, str]:
+        return {**self.setup.proxy, **self.home.secrets()}
 
     def _give_to_owner(self) -> None:
         if not self.settings.is_folder:

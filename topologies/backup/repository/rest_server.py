@@ -4,10 +4,12 @@ The protocol is at https://restic.readthedocs.io/en/stable/REST_backend.html
 """
 
 import base64
+import contextlib
 from collections.abc import Callable
 from http import HTTPStatus
+from ipaddress import ip_address, ip_network
 from urllib.error import HTTPError
-from urllib.parse import unquote, urlsplit, urlunsplit
+from urllib.parse import SplitResult, unquote, urlsplit, urlunsplit
 from urllib.request import HTTPSHandler, ProxyHandler, Request, build_opener
 
 from topologies.backup.repository.restic import REACH_SECONDS, Repository
@@ -21,14 +23,31 @@ MOST_FOLDERS = 2
 
 
 def rest_request(repository: Repository, method: str, path: str) -> None:
-    """Send a request as restic would: with its login and CA, and without a proxy. Raises OSError unless it succeeds."""
+    """Send a request as restic would: with its login, CA and proxy. Raises OSError unless it succeeds."""
     parts = urlsplit(repository.location.removeprefix(REST))
     user = unquote(parts.username or "") or repository.secret("RESTIC_REST_USERNAME")
     login = base64.b64encode(f"{user}:{repository.secret('RESTIC_REST_PASSWORD')}".encode()).decode()
     base = urlunsplit(parts._replace(netloc=parts.netloc.rpartition("@")[2])).rstrip("/")
     headers = {"Authorization": f"Basic {login}"} if user else {}
-    opener = build_opener(ProxyHandler({}), HTTPSHandler(context=client_context(ca_file=repository.ca_file)))
+    opener = build_opener(
+        ProxyHandler(_proxies(repository, parts)), HTTPSHandler(context=client_context(ca_file=repository.ca_file))
+    )
     opener.open(Request(f"{base}/{path}", method=method, headers=headers), timeout=REACH_SECONDS).close()  # noqa: S310
+
+
+def _proxies(repository: Repository, server: SplitResult) -> dict[str, str]:
+    proxy = repository.secret(f"{server.scheme}_proxy")
+    is_exempt = any(_exempts(entry, server) for entry in repository.secret("no_proxy").lower().split(","))
+    return {server.scheme: proxy} if proxy and not is_exempt else {}
+
+
+def _exempts(entry: str, server: SplitResult) -> bool:
+    """Whether an entry of `no_proxy` names a server. Unlike Python, restic also understands ranges of addresses."""
+    host = server.hostname or ""
+    with contextlib.suppress(ValueError):
+        return ip_address(host) in ip_network(entry, strict=False)
+    domain = entry.removesuffix(f":{server.port}").lstrip("*.")
+    return entry == "*" or host == domain or host.endswith(f".{domain}")
 
 
 def find_archive(location: str, open_repository: Callable[[str], Repository]) -> Repository:

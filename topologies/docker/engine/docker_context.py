@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from topologies.docker.engine.http_proxy import LOOPBACK, bypass_proxy, bypass_proxy_for_engine
+from topologies.docker.engine.http_proxy import LOOPBACK, bypass_proxy, bypass_proxy_for_engine, for_containers
 from topologies.errors import Unreachable
 
 DEFAULT_ADDRESS = "unix:///var/run/docker.sock"
@@ -98,6 +98,11 @@ def configured_proxies(address: str) -> dict[str, str]:
     proxies = docker_config().get("proxies") or {}
     settings = proxies.get(address) or proxies.get("default") or {}
     return {f"{kind}_proxy": value for kind in ("http", "https", "ftp", "all", "no") if (value := settings.get(f"{kind}Proxy"))}
+
+
+def container_proxies() -> dict[str, str]:
+    """The proxy variables for containers that reach the internet: the user's own, else those of Docker's config.json."""
+    return for_containers(os.environ) or for_containers(configured_proxies(chosen_endpoint().address))
 
 
 def docker_config() -> dict[str, Any]:

@@ -1,6 +1,7 @@
 """Keeps traffic to our own processes and to Docker hosts away from the user's HTTP proxy, which is for downloads."""
 
 import os
+import re
 import threading
 from collections.abc import Iterable, Mapping
 from urllib.parse import urlsplit
@@ -9,6 +10,7 @@ LOOPBACK = ("127.0.0.1", "localhost")
 """Pulumi's processes talk gRPC there, and Python's gRPC sends even that to a proxy."""
 PROXY_VARIABLES = ("http_proxy", "https_proxy", "all_proxy", "grpc_proxy")
 
+_ON_LOOPBACK = re.compile(r"(\w+://)?(.*@)?(localhost|127(\.\d+){3}|\[::1\])(:\d+)?/?$", re.IGNORECASE)
 _changing = threading.Lock()
 
 
@@ -43,6 +45,20 @@ def bypass_proxy_for_engine(address: str) -> None:
     """Exempt a tcp:// engine from the proxy. The Docker CLI and Pulumi's provider bypass it only through NO_PROXY."""
     if machine := tcp_machine(address):
         bypass_proxy([machine])
+
+
+def for_containers(environment: Mapping[str, str]) -> dict[str, str]:
+    """The proxy variables of an environment for a program in a container; empty without a proxy that it can reach. Pure.
+
+    A proxy on the loopback address is left out, because that address is the container's own.
+    """
+    found = {}
+    for name in ("http_proxy", "https_proxy"):
+        address = environment.get(name.upper()) or environment.get(name)
+        if address and not _ON_LOOPBACK.match(address):
+            found[name] = address
+    exempt = _entries(environment.get("no_proxy", ""), environment.get("NO_PROXY", ""), *LOOPBACK)
+    return {**found, "no_proxy": ",".join(sorted(exempt))} if found else {}
 
 
 def tcp_machine(address: str) -> str | None:
