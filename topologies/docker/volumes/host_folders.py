@@ -64,7 +64,7 @@ def require_shared_folder(folder: str, field: str, image: str) -> None:
         return
     remedy = "use a folder that Docker shares, such as one in your home folder, or add this one to its file sharing"
     reason = "Docker runs in a virtual machine that does not see it"
-    if is_engine_remote():
+    if _has_own_files():
         remedy = "use a folder of the Docker host that this container lacks, or mount it here at the same path"
         reason = "this command runs in a container, and the Docker host does not see it"
     try:
@@ -76,8 +76,13 @@ def require_shared_folder(folder: str, field: str, image: str) -> None:
         raise InvalidInput(f"{field} is {folder}, but {reason}; {remedy}")
 
 
+def _has_own_files() -> bool:
+    """Whether this process has other files than the engine. A container has, even if it shares the engine's network."""
+    return IN_A_CONTAINER.exists() or is_engine_remote()
+
+
 def _warn_of_workspace(path: Path, field: str, image: str) -> None:
-    if not (is_engine_remote() and any(path.is_relative_to(workspace) for workspace in _workspaces())):
+    if not (_has_own_files() and any(path.is_relative_to(workspace) for workspace in _workspaces())):
         return
     existing = next(folder for folder in (path, *path.parents) if folder.exists())
     if not (os.access(existing, os.W_OK) and _is_shared(existing, image)):

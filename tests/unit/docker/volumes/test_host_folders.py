@@ -40,3 +40,9 @@ def test_another_folder_is_meant_to_be_on_the_docker_host(job, capsys):
 def test_the_refusal_of_an_existing_folder_blames_no_virtual_machine(job, tmp_path):
     with pytest.raises(InvalidInput, match="this command runs in a container"):
         job(tmp_path, is_shared=False)
+
+
+def test_a_job_in_the_network_of_the_host_still_has_its_own_files(job, tmp_path, capsys, monkeypatch):
+    monkeypatch.setattr(host_folders, "is_engine_remote", lambda: False)
+    job(tmp_path / "out/backups", is_shared=False)
+    assert "does not share this job's workspace" in capsys.readouterr().err
