@@ -270,5 +270,6 @@ def calibration(folder: Path, config):
     repository.mkdir()
     objectives = {"lag_seconds": 600}  # so that only the checks turn `status` red
     backup = {"repository": str(repository), "point_in_time": True, "retention": ONLY_THE_LAST, "objectives": objectives}
+    backup["schedule"] = "never"
     with deployed_stack("damage", {**SMALL, "backup": backup}, folder, config) as stack, throwaway_stack(SMALL) as target:
         yield Calibration(stack, repository, target.access)

@@ -40,8 +40,8 @@ class RestServer:
 
     @property
     def settings(self) -> dict[str, str]:
-        """Fields of a spec's `backup` section."""
-        return {"repository": self.place, "ca": self.ca_file}
+        """Fields of a spec's `backup` section, for backups by command."""
+        return {"repository": self.place, "ca": self.ca_file, "schedule": "never"}
 
     @property
     def overrides(self) -> dict[str, str]:

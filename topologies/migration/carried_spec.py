@@ -10,6 +10,7 @@ from topologies.remedies import Blank, Remedy
 from topologies.spec.engine_candidates import built_image, official_image
 from topologies.spec.engine_versions import release
 from topologies.spec.field_paths import all_fields, is_size
+from topologies.spec.fields.backup import NEVER
 from topologies.spec.fields.monitoring import HIDDEN
 from topologies.spec.fields.stack import Spec
 from topologies.spec.load import parse_spec
@@ -87,6 +88,8 @@ def _without_defaults(spec: Spec) -> dict[str, Any]:
     derived = Spec.model_validate(causes).as_data()
     if stored["sentinel"]["quorum"] == derived["sentinel"]["quorum"]:
         fields.get("sentinel", {}).pop("quorum", None)
+    if "backup" in fields:
+        fields["backup"]["schedule"] = spec.backup.schedule or NEVER
     for section in ("memory", "replication"):
         fields.pop(section, None)
         if own := {name: value for name, value in stored[section].items() if value != derived[section][name]}:

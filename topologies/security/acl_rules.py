@@ -7,16 +7,11 @@ Every user has a generated password. `default` is disabled unless the spec sets 
 from collections.abc import Mapping
 
 from topologies.spec.acl_syntax import SENTINEL_CHANNEL, channels_except, without_msetex
-from topologies.spec.app_commands import acl_name
-from topologies.spec.engine_versions import release
-from topologies.spec.fields.stack import Spec
-from topologies.spec.search_module import index_commands
-from topologies.spec.server_bugs import MSETEX_IGNORES_SLOTS
-from topologies.spec.acl_syntax import SENTINEL_CHANNEL, channels_except
 from topologies.spec.app_commands import SERIES_QUERIES, acl_name
 from topologies.spec.engine_versions import release
 from topologies.spec.fields.stack import Spec
 from topologies.spec.search_module import index_commands
+from topologies.spec.server_bugs import MSETEX_IGNORES_SLOTS
 from topologies.spec.time_series_module import denied_queries
 from topologies.spec.user_names import APPLICATION_USER
 

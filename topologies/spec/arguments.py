@@ -66,10 +66,10 @@ class RetentionArgs(TypedDict, total=False):
 
 
 class BackupSettingsArgs(TypedDict, total=False):
-    """Backups of one stack. Without a schedule they are made by command only."""
+    """Backups of one stack. This section turns on a daily backup. Without it, backups are made by command only."""
 
     schedule: str | None
-    """cron expression for backups, for example `0 3 * * *`; default: only by `backup create`"""
+    """cron expression for backups; with `never`, they are made only by `backup create`"""
     time_zone: str
     """time zone of the schedules, and of the days, weeks and months of the retention"""
     rehearsal: str | None
@@ -77,15 +77,14 @@ class BackupSettingsArgs(TypedDict, total=False):
     runs Pulumi"""
     repository: str
     """`volume` (a Docker volume of the stack, which `down` leaves alone), an absolute path on the Docker host, or a remote
-    one as restic writes it: `s3:…`, `rest:…`, `sftp:…`, `azure:…`, `b2:…`. It must hold no password: store that with `backup
-    secret`"""
+    one as restic writes it: `s3:…`, `rest:…`, `sftp:…`, `b2:…`. It must hold no password: store that with `backup secret`"""
     ca: str | None
     """PEM file with the certificates of a private CA, or a self-signed one, for a `rest:https:` or `s3:https:` repository.
     The path is absolute or relative to the project's folder. It replaces the system's CAs"""
     source: Literal["replica", "primary"]
     """which node of a shard is read; without a replica in sync it is the primary"""
     max_lag_seconds: int | str
-    """a replica that has not heard from its primary for longer is not read"""
+    """how long a backup waits for a replica to get all acknowledged writes; after that, the primary is read"""
     pause_milliseconds: int | str
     """longest pause of writes to back up all shards at the same moment. With 0 there is no pause, and the manifest states
     the skew"""

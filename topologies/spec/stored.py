@@ -22,6 +22,8 @@ def _parse(text: str) -> Spec:
     data = json.loads(text)
     if isinstance(data.get("memory"), dict):  # releases up to 0.6 gave containers no room for it
         data["memory"].setdefault("fragmentation_headroom", 0.0)
+    if isinstance(data.get("backup"), dict):  # Pulumi drops null values, and a missing schedule would mean a daily one
+        data["backup"].setdefault("schedule", None)
     try:
         return Spec.model_validate(data)
     except ValidationError as error:

@@ -40,7 +40,7 @@ def server(request: pytest.FixtureRequest) -> Iterator[RestServer | None]:
 @pytest.fixture(scope="module")
 def stack(server: RestServer | None, request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
     with throw_away_stack("locks", STANDALONE, tmp_path_factory.mktemp("locks"), request.config) as made:
-        made.configure(**ONE, **(server.overrides if server else {}))
+        made.configure(**ONE, **(server.overrides if server else {"backup.schedule": "never"}))
         made.up().ok()
         made.wait_healthy(made.access(), 60)
         if server:

@@ -186,7 +186,7 @@ PATIENCE_SECONDS = 60
 def test_a_repository_that_nobody_serves_is_named_within_a_minute_and_nothing_is_touched(stack: Stack) -> None:
     host, port = unused_place()
     place = f"rest:http://{host}:{port}/"
-    stack.configure(**{"backup.repository": place})
+    stack.configure(**{"backup.repository": place, "backup.schedule": "never"})
     try:
         stack.up().ok()
         for words in (("backup", "create"), ("restore", "--accept-loss")):

@@ -25,7 +25,7 @@ def test_repository_and_exported_key_are_enough(
 ) -> None:
     repository = tmp_path / "repository"  # on a disk of another machine
     repository.mkdir()
-    spec = {**CLUSTER, "backup": {"repository": str(repository)}}
+    spec = {**CLUSTER, "backup": {"repository": str(repository), "schedule": "never"}}
     with throw_away_stack("machine", spec, tmp_path_factory.mktemp("first"), pytestconfig) as first:
         first.up().ok()
         access = first.access()
@@ -52,7 +52,7 @@ def test_repository_and_exported_key_are_enough(
 def test_an_empty_backup_of_the_new_machine_is_not_the_latest(tmp_path, tmp_path_factory, pytestconfig):
     repository, key = tmp_path / "repository", tmp_path / "key"
     repository.mkdir()
-    spec = {"topology": "standalone", "backup": {"repository": str(repository)}}
+    spec = {"topology": "standalone", "backup": {"repository": str(repository), "schedule": "never"}}
     with throw_away_stack("empty", spec, tmp_path_factory.mktemp("first"), pytestconfig) as first:
         first.up().ok()
         ledger = fill(first.access(), "kept", 1000)

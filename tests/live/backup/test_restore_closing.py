@@ -184,7 +184,7 @@ def test_giving_up_starts_no_node_of_a_stack_that_is_not_closed(stack: Stack) ->
 
 def test_a_replica_that_joins_a_shard_during_its_restore_is_opened_with_it(make: Callable[[dict[str, Any]], Stack]) -> None:
     """A cluster moves a spare replica to the restored primary when its own replicas start late."""
-    stack = make({**SPEC, "topology": "cluster", "replicas": 2, "backup": {}})
+    stack = make({**SPEC, "topology": "cluster", "replicas": 2, "backup": {"schedule": "never"}})
     access = stack.access()
     ledger = fill(access, "kept")
     stack.script("backup", "create").ok()

@@ -141,7 +141,8 @@ def test_a_backup_into_the_workspace_of_a_job_gives_a_warning(shared, shop, tmp_
         f"redis-topologies run empty -- sh -ec '{steps}'",
         "test ! -e backups",
     ]
-    spec = {"topology": "standalone", "engine": {"image": IMAGES[0]}, "backup": {"repository": f"{work}/backups"}}
+    backup = {"repository": f"{work}/backups", "schedule": "never"}
+    spec = {"topology": "standalone", "engine": {"image": IMAGES[0]}, "backup": backup}
     with_cached_plugins(shop)
     commit(shop, {**gitlab_files((EXAMPLES / "gitlab.yml").read_text(), script=script), "cache.yaml": yaml.safe_dump(spec)})
     done = run_gitlab(shared, shop, {**WITH_PULUMI, "PULUMI_HOME": "$CI_PROJECT_DIR/.cache/pulumi"})

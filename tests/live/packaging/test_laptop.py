@@ -72,7 +72,7 @@ def test_a_folder_that_the_virtual_machine_does_not_see_is_refused(user):
         for folder in (hidden, NOT_SHARED):
             refusal = user.attempt("redis-topologies", "up", f"{stack}.yaml", "--dry-run", "--set", f"data.folder={folder}")
             assert refusal.returncode == 65 and "virtual machine" in refusal.stderr
-        command(user, "up", f"{stack}.yaml", "--set", f"backup.repository={hidden}")
+        command(user, "up", f"{stack}.yaml", "--set", f"backup.repository={hidden}", "--set", "backup.schedule=never")
         assert "does not see it" in user.attempt("redis-topologies", "backup", "create", "--stack", stack).stderr
     command(user, "up", "--stack", stack, "--set", f"backup.repository={user.folder}/backups")
     command(user, "backup", "create", "--stack", stack)

@@ -380,7 +380,7 @@ def test_settings_survive_the_way_through_the_inventory() -> None:
     settings = BackupSettings.model_validate(given)
     assert settings.rate_limit == 40 * 1024**2
     assert BackupSettings.model_validate(settings.model_dump(mode="json")) == settings
-    assert inventory("cluster").spec["backup"] == BackupSettings().model_dump(mode="json")
+    assert inventory("cluster").spec["backup"] == BackupSettings(schedule=None).model_dump(mode="json")
 
 
 SMALL_BYTES = 4096

@@ -62,7 +62,8 @@ class Machine(JobContext):
     """The real job, with snapshots of a given size in place of those of servers."""
 
     def __init__(self, owner, disk, folder, monkeypatch):
-        setup = JobSetup.model_validate({"stack": "shop", "stack_owner": owner, "settings": {"retention": ONLY_THE_LAST}})
+        settings = {"retention": ONLY_THE_LAST, "schedule": "never"}
+        setup = JobSetup.model_validate({"stack": "shop", "stack_owner": owner, "settings": settings})
         super().__init__(setup, BackupHome(folder / owner), lambda _: None)
         self.home.store_secret("password", "the password")
         self.repository, self.disk, self.monkeypatch = WritableRepository(disk), disk, monkeypatch

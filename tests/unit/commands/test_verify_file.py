@@ -108,7 +108,7 @@ def test_what_only_production_has_is_excused_and_hides_no_mistake(section):
         "{topology: sentinel, replicas: 1, replication: {min_replicas_to_write: 1}}",
         "{topology: cluster, replicas: 0}",
         "{topology: sentinel, sentinel: {quorum: 1}, monitoring: {pagerduty: {}}}",
-        "{topology: sentinel, backup: {rehearsal: '@weekly'}}",
+        "{topology: sentinel, backup: {rehearsal: '@weekly', schedule: never}}",
     ],
 )
 def test_a_warning_fails_only_in_strict_mode(spec, monkeypatch):

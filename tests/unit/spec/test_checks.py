@@ -490,9 +490,9 @@ DOUBTED: list[tuple[str, dict[str, Any], dict[str, Any], str]] = [
     (
         "standalone",
         {"backup": {"rehearsal": "0 5 * * 0", "schedule": "0 3 * * *"}},
-        {"backup": {"rehearsal": "0 5 * * 0"}},
-        'backup.rehearsal is "0 5 * * 0" but without backup.schedule there is no agent, so `status` cannot tell when it is '
-        "overdue; set backup.schedule too",
+        {"backup": {"rehearsal": "0 5 * * 0", "schedule": "never"}},
+        'backup.rehearsal is "0 5 * * 0" but with backup.schedule never there is no agent, so `status` cannot tell when it is '
+        "overdue; give backup.schedule a time",
     ),
     (
         "replication",

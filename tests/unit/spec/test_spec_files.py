@@ -26,7 +26,7 @@ app_commands: [CONFIG GET]
 parameters: {hz: 20, maxmemory-samples: 7}
 users: {reports: "~report:* +@read +@connection"}
 backup:
-  schedule: 0 3 * * *
+  schedule: 0 4 * * *
 monitoring: {slack: "https://hooks.slack.com/services/T0/B0/token"}
 """
 

@@ -6,7 +6,7 @@ Each check is a generator of findings. To add one, write it in the file of its s
 from collections.abc import Callable, Iterator
 
 from topologies.spec.checks.announce import announced_hosts, announced_name
-from topologies.spec.checks.backup import certificate_authority, point_in_time, rehearsal, time_zone
+from topologies.spec.checks.backup import certificate_authority, point_in_time, rehearsal, repository_kind, time_zone
 from topologies.spec.checks.endpoint import endpoint
 from topologies.spec.checks.engine import engine_and_image, traps_in_parameters
 from topologies.spec.checks.failover import cluster, lag_limits, restart_policy, stopping
@@ -56,6 +56,7 @@ CHECKS: tuple[Callable[[Spec], Iterator[SpecFinding]], ...] = (
     parameters,
     objectives,
     time_zone,
+    repository_kind,
     certificate_authority,
     point_in_time,
     rehearsal,

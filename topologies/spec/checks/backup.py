@@ -4,7 +4,7 @@ import functools
 from collections.abc import Iterator
 from zoneinfo import available_timezones
 
-from topologies.spec.fields.backup import AOF_TIMESTAMPS, REMOTE
+from topologies.spec.fields.backup import AOF_TIMESTAMPS, AZURE, REMOTE
 from topologies.spec.fields.stack import Spec
 from topologies.spec.problems import SpecFinding, refuse, warn
 
@@ -41,6 +41,16 @@ def point_in_time(spec: Spec) -> Iterator[SpecFinding]:
         yield refuse(f"parameters.{AOF_TIMESTAMPS}", False, f"but {path} needs the times in the files", "remove it", path)
 
 
+def repository_kind(spec: Spec) -> Iterator[SpecFinding]:
+    places = {"backup.repository": spec.backup.repository}
+    if spec.restore_from:
+        places["restore_from.repository"] = spec.restore_from.repository
+    for path, place in places.items():
+        if place.startswith(AZURE):
+            reason = "but Debian's restic, which makes the backups, cannot reach Azure"
+            yield refuse(path, place, reason, "use a repository with s3:, rest:, sftp: or b2:, or a folder")
+
+
 def certificate_authority(spec: Spec) -> Iterator[SpecFinding]:
     """Certificates are checked on HTTPS connections only."""
     place = spec.backup.repository
@@ -55,7 +65,7 @@ def rehearsal(spec: Spec) -> Iterator[SpecFinding]:
         yield warn(
             "backup.rehearsal",
             spec.backup.rehearsal,
-            "but without backup.schedule there is no agent, so `status` cannot tell when it is overdue",
-            "set backup.schedule too",
+            "but with backup.schedule never there is no agent, so `status` cannot tell when it is overdue",
+            "give backup.schedule a time",
             "backup.schedule",
         )

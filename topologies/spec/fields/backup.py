@@ -8,7 +8,7 @@ from typing import Annotated, Literal
 from zoneinfo import ZoneInfo
 
 from cronsim import CronSim, CronSimError
-from pydantic import AfterValidator, BaseModel, ConfigDict, Field
+from pydantic import AfterValidator, BaseModel, ConfigDict, Field, field_validator
 
 from topologies.remedies import Remedy
 from topologies.spec.time_zones import time_zone
@@ -19,7 +19,10 @@ VOLUME = "volume"
 """The default repository: a Docker volume of the stack, which `pulumi destroy` does not delete."""
 REST = "rest:"
 SFTP = "sftp:"
-REMOTE = ("s3:", REST, SFTP, "azure:", "b2:")
+AZURE = "azure:"
+"""Debian's restic lacks it. Stored specs may have it, so it is a check that refuses it."""
+REMOTE = ("s3:", REST, SFTP, AZURE, "b2:")
+DAILY, NEVER = "0 3 * * *", "never"
 PEM_BEGIN = "-----BEGIN CERTIFICATE-----"
 ARCHIVE_FOLDER = "point-in-time"
 AOF_TIMESTAMPS = "aof-timestamp-enabled"
@@ -53,7 +56,7 @@ def _location(value: str) -> str:
     if not value.startswith("/"):
         raise ValueError(
             f"is not a repository; use {VOLUME}, an absolute path on the Docker host, or a remote one as restic writes it: "
-            "s3:https://host/bucket, rest:https://host:8000/, sftp:user@host:/path, azure:container:/, b2:bucket"
+            "s3:https://host/bucket, rest:https://host:8000/, sftp:user@host:/path, b2:bucket"
         )
     if ":" in value or not value.strip("/"):
         raise ValueError("cannot be mounted into a container; use a folder for backups alone, without a colon in its name")
@@ -137,10 +140,10 @@ class BackupObjectives(_Section):
 
 
 class BackupSettings(_Section):
-    """Backups of one stack. Without a schedule they are made by command only."""
+    """Backups of one stack. This section turns on a daily backup. Without it, backups are made by command only."""
 
     schedule: Cron | None = Field(
-        None, description="cron expression for backups, for example `0 3 * * *`; default: only by `backup create`"
+        DAILY, description="cron expression for backups; with `never`, they are made only by `backup create`"
     )
     time_zone: str = Field("UTC", description="time zone of the schedules, and of the days, weeks and months of the retention")
     rehearsal: Cron | None = Field(
@@ -151,7 +154,7 @@ class BackupSettings(_Section):
     repository: RepositoryLocation = Field(
         VOLUME,
         description="`volume` (a Docker volume of the stack, which `down` leaves alone), an absolute path on the Docker host, "
-        "or a remote one as restic writes it: `s3:…`, `rest:…`, `sftp:…`, `azure:…`, `b2:…`. It must hold no password: store "
+        "or a remote one as restic writes it: `s3:…`, `rest:…`, `sftp:…`, `b2:…`. It must hold no password: store "
         "that with `backup secret`",
     )
     ca: Certificates | None = Field(
@@ -163,7 +166,10 @@ class BackupSettings(_Section):
         "replica", description="which node of a shard is read; without a replica in sync it is the primary"
     )
     max_lag_seconds: int = Field(
-        10, ge=1, le=3600, description="a replica that has not heard from its primary for longer is not read"
+        10,
+        ge=1,
+        le=3600,
+        description="how long a backup waits for a replica to get all acknowledged writes; after that, the primary is read",
     )
     pause_milliseconds: int = Field(
         0,
@@ -187,6 +193,11 @@ class BackupSettings(_Section):
     )
     retention: Retention = Retention()
     objectives: BackupObjectives = BackupObjectives()
+
+    @field_validator("schedule", mode="before")
+    @classmethod
+    def _never(cls, schedule: object) -> object:
+        return None if str(schedule).strip().lower() == NEVER else schedule
 
     @property
     def is_remote(self) -> bool:

@@ -405,7 +405,7 @@ class Spec(_Model):
     data: DataSpec = DataSpec()
     change: ChangeSpec = ChangeSpec()
     objectives: Objectives = Objectives()
-    backup: BackupSettings = BackupSettings()
+    backup: BackupSettings = BackupSettings(schedule=None)
     monitoring: MonitoringSettings | None = Field(None, description="`{}` turns on metrics, alerts and a live page")
     restore_from: RestoreFrom | None = Field(None, description="the backup that a new stack gets its data from")
     standby_of: StandbyOf | None = Field(None, description="the stack at another site that this one follows, read-only")
