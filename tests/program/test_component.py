@@ -26,6 +26,7 @@ def engine(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setattr(program, "clients_of", lambda _hosts: {"local": None})
     monkeypatch.setattr(survey, "read_state", lambda *_: EngineState("unix:///engine", images=IMAGES))
     monkeypatch.setattr(program, "begin_generation", lambda *_: "")
+    monkeypatch.setattr(program, "create_volumes", lambda *_: None)
     monkeypatch.setattr(program, "with_images", lambda spec, _stack, _clients, states, _report: (spec, states))
     monkeypatch.setattr(survey, "with_unused_volumes", lambda _client, state, _plan: state)
     monkeypatch.setenv("PULUMI_BACKEND_URL", f"file://{tmp_path}")
