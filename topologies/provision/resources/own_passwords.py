@@ -123,8 +123,6 @@ def _read(source: PasswordSource, subject: str, stack: str) -> str:
             return read_user_text(Path(source.file).expanduser())
         except OSError as error:
             raise _Missing(corrected(f"cannot be read ({error.strerror})", "write the password there")) from None
-        except UnicodeDecodeError:
-            raise InvalidInput(corrected("is not text", "save it as UTF-8")) from None
     if source.env:
         if source.env not in os.environ:
             raise _Missing(corrected("is not set", "export it"))
