@@ -17,6 +17,7 @@ from topologies.spec.checks import check
 from topologies.spec.engine_candidates import as_new_stack
 from topologies.spec.fields.stack import Spec
 from topologies.spec.host_names import LOCAL_HOST
+lazy from topologies.security.node_certificates import renewed
 
 OWNER = "0" * 12
 
@@ -49,8 +50,6 @@ def _add_outputs(
         case "Credentials":
             outputs = {"passwords": {user: passwords.get(user, f"mocked-{user}-password") for user in user_names(plan.spec)}}
         case "Certificates":
-            from topologies.security.node_certificates import renewed  # noqa: PLC0415 - slow, and not every stack has TLS
-
             issued = renewed({"stack": plan.stack, "names": child.props["names"]}, {})
             outputs = {"ca": issued["ca"], "nodes": issued["nodes"]}
         case "BusCertificate":
