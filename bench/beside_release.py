@@ -25,7 +25,8 @@ from bench import failover, idle, planned_failover, resharding
 from bench.comparison import Comparison
 from bench.crash_targets import our_stack
 from bench.pulumi_stack import ROOT, pulumi_stack
-from topologies.commands._command import make_console, run
+from topologies.commands._command import run
+from topologies.commands._output import make_console
 from topologies.errors import ExitCode, UsageError
 from topologies.operations.reshard.move_slots import carry_out
 from topologies.operations.reshard.proposal import propose

@@ -22,7 +22,8 @@ from rich.table import Table
 
 from bench.comparison import spread
 from bench.pulumi_stack import ONE_STATE_WRITE, PulumiStack, pulumi_stack
-from topologies.commands._command import make_console, run
+from topologies.commands._command import run
+from topologies.commands._output import make_console
 from topologies.errors import ExitCode, ToolkitError
 from topologies.paths import PROJECT_FOLDER
 from topologies.stack.stack_config import PROJECT

@@ -19,7 +19,8 @@ import yaml
 from pydantic import ValidationError
 
 from bench.matrix_page import POLICIES, Policy, Result, Results, page
-from topologies.commands._command import JsonOption, make_console, print_json
+from topologies.commands._command import JsonOption
+from topologies.commands._output import make_console, print_json
 from topologies.commands.drill import new_seed
 from topologies.drills.definition import find
 from topologies.drills.report.journal import worst_workload_results

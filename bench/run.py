@@ -45,7 +45,8 @@ from bench import (
 from bench.comparison import Comparison
 from bench.pulumi_stack import ROOT
 from bench.regression import has_regressed
-from topologies.commands._command import make_console, run
+from topologies.commands._command import run
+from topologies.commands._output import make_console
 from topologies.errors import ExitCode, UsageError
 
 COMPARISONS: dict[str, Callable[[int], list[Comparison]]] = {

@@ -21,9 +21,7 @@ import typer
 from topologies import remedies
 from topologies.commands._help import hide_types
 from topologies.commands._log import add_verbose_option, log_file, masked, set_verbose, start_log
-from topologies.commands._output import make_console as make_console  # noqa: PLC0414 - commands import it from here
-from topologies.commands._output import print_json as print_json  # noqa: PLC0414
-from topologies.commands._output import replace_closed_streams, tolerate_any_locale
+from topologies.commands._output import make_console, replace_closed_streams, tolerate_any_locale
 from topologies.commands._signals import end_at_once_on_signals, interruptible
 from topologies.docker.engine.docker_context import use_docker_context
 from topologies.errors import ExitCode, ToolkitError

@@ -12,8 +12,8 @@ from docker.errors import APIError
 lazy from rich.live import Live
 
 from topologies.checks.examination import gather_all_facts
-from topologies.commands._command import make_console, print_json
 from topologies.commands._log import is_verbose
+from topologies.commands._output import make_console, print_json
 from topologies.docker.engine.docker_client import docker_client
 from topologies.docker.engine.kernel_settings import host_hints
 from topologies.errors import ExitCode, Unreachable

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from topologies.checks.verify import Verification, check_stack, write_junit
-from topologies.commands._command import make_console
+from topologies.commands._output import make_console
 from topologies.commands._spec_file import base_of, name_of_file
 from topologies.commands.drill import new_seed
 from topologies.drills.definition import Drill

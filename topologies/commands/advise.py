@@ -7,8 +7,9 @@ from typing import Annotated, Any
 import typer
 from rich.console import Console
 
-from topologies.commands._command import JsonOption, StackOption, make_console, print_json
+from topologies.commands._command import JsonOption, StackOption
 from topologies.commands._console import new_table
+from topologies.commands._output import make_console, print_json
 from topologies.errors import ExitCode
 from topologies.remedies import Remedy
 from topologies.tuning.collect import collect

@@ -6,7 +6,8 @@ from typing import Annotated, Any
 import typer
 from rich.text import Text
 
-from topologies.commands._command import JsonOption, NameOption, make_console, new_app, print_json, stack_of
+from topologies.commands._command import JsonOption, NameOption, new_app, stack_of
+from topologies.commands._output import make_console, print_json
 from topologies.errors import ExitCode, InvalidInput, UsageError
 from topologies.monitoring.alerts import ALERTS
 from topologies.monitoring.notifications import TEST_SECONDS, Notifications, RaisedAlert, State

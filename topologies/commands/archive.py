@@ -5,7 +5,8 @@ from datetime import UTC, datetime
 from topologies.backup.point_in_time.extract_moment import archived, extracted_moment
 from topologies.backup.point_in_time.restore_plan import NodeArchive, ranges, restorable
 from topologies.backup.restore.by_copy import copy_into_closed_stack
-from topologies.commands._command import JsonOption, StackOption, make_console, new_app, print_json
+from topologies.commands._command import JsonOption, StackOption, new_app
+from topologies.commands._output import make_console, print_json
 from topologies.commands.backup import backups_of
 from topologies.commands.replay import as_data, show, telling
 from topologies.docker.state.state_guard import current_access

@@ -38,9 +38,10 @@ from topologies.backup.restore.digest_check import not_compared, verify_digest
 from topologies.backup.restore.rehearsal import METHODS, opened_with_key, rehearse
 from topologies.backup.stack_backups import StackBackups
 from topologies.backup.verified_backup import create_verified
-from topologies.commands._command import JsonOption, NameOption, make_console, new_app, print_json, stack_of
+from topologies.commands._command import JsonOption, NameOption, new_app, stack_of
 from topologies.commands._console import new_table
 from topologies.commands._fitting_table import FittingTable
+from topologies.commands._output import make_console, print_json
 from topologies.data.digest import Comparison, compare_copies, of_data
 from topologies.errors import ExitCode, Unreachable, UsageError
 from topologies.remedies import Remedy, guide

@@ -7,9 +7,10 @@ from typing import Annotated
 import typer
 from rich.console import Console
 
-from topologies.commands._command import JsonOption, StackOption, make_console, print_json
+from topologies.commands._command import JsonOption, StackOption
 from topologies.commands._console import new_table
 from topologies.commands._numbers import rate_option
+from topologies.commands._output import make_console, print_json
 from topologies.errors import ExitCode, InvalidInput
 from topologies.tuning.benchmark.measure import run as run_benchmark
 from topologies.tuning.benchmark.result import FIGURES, Comparison, LoadSettings, Result, Round, compare, read_result

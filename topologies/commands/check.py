@@ -5,7 +5,7 @@ from typing import Annotated
 
 import typer
 
-from topologies.commands._command import make_console
+from topologies.commands._output import make_console
 from topologies.commands._spec_file import base_of
 from topologies.errors import ExitCode, InvalidInput
 from topologies.spec.error_messages import MISSING

@@ -6,7 +6,8 @@ from urllib.parse import quote
 
 import typer
 
-from topologies.commands._command import StackOption, make_console, print_json
+from topologies.commands._command import StackOption
+from topologies.commands._output import make_console, print_json
 from topologies.docker.network.direct_addresses import address_warning, fastest_connection
 from topologies.errors import UsageError
 from topologies.health.observing.observation import observe_stack

@@ -1,6 +1,7 @@
 """Prints the address of the live page, which shows every stack that has `monitoring: {}`."""
 
-from topologies.commands._command import JsonOption, print_json
+from topologies.commands._command import JsonOption
+from topologies.commands._output import print_json
 from topologies.docker.engine.docker_client import address_of, is_local
 from topologies.errors import Unreachable
 from topologies.monitoring.image import CONTAINER, PAGE_ADDRESS

@@ -5,7 +5,8 @@ from typing import Annotated, Literal
 
 import typer
 
-from topologies.commands._command import JsonOption, make_console, print_json
+from topologies.commands._command import JsonOption
+from topologies.commands._output import make_console, print_json
 from topologies.commands.drill import REPORTS, new_seed, show_journal, summary_of
 from topologies.drills.definition import find
 from topologies.drills.report.files import create_folder

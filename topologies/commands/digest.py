@@ -14,8 +14,9 @@ from typing import Annotated
 import typer
 from rich.progress import Progress, TextColumn, TimeElapsedColumn
 
-from topologies.commands._command import JsonOption, StackOption, make_console, print_json
+from topologies.commands._command import JsonOption, StackOption
 from topologies.commands._console import new_table
+from topologies.commands._output import make_console, print_json
 from topologies.data.digest import Comparison, Digest, compare_until_certain, of_data
 from topologies.data.server_digest import Watch
 from topologies.data.stack_digest import StackDigest, digest_stack

@@ -6,7 +6,8 @@ from dataclasses import asdict
 from rich.text import Text
 
 from topologies.checks.doctor import MachineCheck, Result, check_machine
-from topologies.commands._command import JsonOption, make_console, print_json
+from topologies.commands._command import JsonOption
+from topologies.commands._output import make_console, print_json
 from topologies.docker.engine.late_start import wait_for_engine_service
 from topologies.errors import ExitCode
 from topologies.paths import state_folder

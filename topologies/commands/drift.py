@@ -6,8 +6,9 @@ from dataclasses import asdict, dataclass
 from rich.table import Table
 
 from topologies.backup.agent.notes import agent_problem
-from topologies.commands._command import JsonOption, StackOption, make_console, print_json
+from topologies.commands._command import JsonOption, StackOption
 from topologies.commands._console import new_table
+from topologies.commands._output import make_console, print_json
 from topologies.docker.state.state_guard import answering_engines
 from topologies.errors import ExitCode, Unreachable
 from topologies.health.diagnosing.diagnosis import diagnose

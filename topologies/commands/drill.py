@@ -12,9 +12,10 @@ from typing import Annotated, Any, Literal
 import typer
 from rich.console import Console
 
-from topologies.commands._command import JsonOption, StackOption, make_console, new_app, print_json
+from topologies.commands._command import JsonOption, StackOption, new_app
 from topologies.commands._console import new_table
 from topologies.commands._numbers import HIGHEST_RATE, rate_option, seconds_option
+from topologies.commands._output import make_console, print_json
 from topologies.drills import run_drills as drills
 from topologies.drills.definition import catalogue
 from topologies.drills.drill_file import drill_named, json_schema

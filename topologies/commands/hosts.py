@@ -5,7 +5,8 @@ from typing import Annotated
 
 import typer
 
-from topologies.commands._command import JsonOption, NameOption, make_console, new_app, print_json, project_of, stack_of
+from topologies.commands._command import JsonOption, NameOption, new_app, project_of, stack_of
+from topologies.commands._output import make_console, print_json
 from topologies.docker.images.provide import provide_on_hosts
 from topologies.docker.swarm.host_check import find_host_problems, read_hosts, with_network
 from topologies.docker.swarm.membership import join_hosts

@@ -10,8 +10,8 @@ from typing import Annotated
 
 import typer
 
-from topologies.commands._command import make_console
 from topologies.commands._compose_service import read_service
+from topologies.commands._output import make_console
 from topologies.commands._spec_file import base_of
 from topologies.compose.former_server import FormerServer, read_if_present, server_of_conf
 from topologies.compose.imported_spec import import_spec

@@ -7,7 +7,8 @@ from typing import Annotated, Any
 
 import typer
 
-from topologies.commands._command import JsonOption, NameOption, make_console, new_app, print_json, stack_of
+from topologies.commands._command import JsonOption, NameOption, new_app, stack_of
+from topologies.commands._output import make_console, print_json
 from topologies.data.forgotten_files import ForgottenFiles, list_forgotten_files
 from topologies.data.kept_folders import Conflicts, delete_folder, mark_conflicts, mark_merged
 from topologies.data.kept_merge import Decision, Findings, merge_folder

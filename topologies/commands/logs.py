@@ -5,8 +5,9 @@ from typing import Annotated
 
 import typer
 
-from topologies.commands._command import StackOption, make_console
+from topologies.commands._command import StackOption
 from topologies.commands._escapes import printable
+from topologies.commands._output import make_console
 from topologies.docker.containers.node_logs import NodeLogs
 from topologies.docker.engine.stack_engines import StackEngines
 from topologies.errors import ExitCode

@@ -9,8 +9,9 @@ from rich.table import Table
 from rich.text import Text
 
 from topologies.checks.examination import examine_stack
-from topologies.commands._command import JsonOption, make_console, print_json
+from topologies.commands._command import JsonOption
 from topologies.commands._console import new_table
+from topologies.commands._output import make_console, print_json
 from topologies.commands._status import COLOURS
 from topologies.docker.engine.docker_context import DockerEndpoint, use_endpoint
 from topologies.docker.engine.engine_affinity import engine_of

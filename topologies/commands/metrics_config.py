@@ -5,7 +5,8 @@ from typing import Annotated
 
 import typer
 
-from topologies.commands._command import JsonOption, StackOption, make_console, print_json
+from topologies.commands._command import JsonOption, StackOption
+from topologies.commands._output import make_console, print_json
 from topologies.errors import InvalidInput
 from topologies.monitoring.prometheus import DASHBOARDS, EXPORTER, PASSWORDS, own_prometheus
 

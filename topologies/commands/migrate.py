@@ -22,16 +22,9 @@ import typer
 from rich.progress import Progress, TextColumn, TimeElapsedColumn
 
 from topologies.commands._chosen_stack import YesOption
-from topologies.commands._command import (
-    JsonOption,
-    make_console,
-    new_app,
-    print_json,
-    project_of,
-    stack_of,
-    stack_option,
-)
+from topologies.commands._command import JsonOption, new_app, project_of, stack_of, stack_option
 from topologies.commands._compose_service import service_address
+from topologies.commands._output import make_console, print_json
 from topologies.compose.project import choose_service, read_project
 from topologies.docker.state.state_guard import current_access
 from topologies.errors import CheckFailed, ToolkitError, Unreachable, UsageError

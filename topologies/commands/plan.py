@@ -8,7 +8,8 @@ from typing import Annotated, Any
 import typer
 import yaml
 
-from topologies.commands._command import JsonOption, make_console, print_json
+from topologies.commands._command import JsonOption
+from topologies.commands._output import make_console, print_json
 from topologies.commands._spec_file import base_of, name_of_file, overrides_of
 from topologies.errors import ExitCode, InvalidInput
 from topologies.plan.addresses import addressing_of, preferred_index

@@ -10,7 +10,8 @@ from typing import Annotated, Any
 import typer
 from rich.console import Console
 
-from topologies.commands._command import JsonOption, StackOption, make_console, print_json
+from topologies.commands._command import JsonOption, StackOption
+from topologies.commands._output import make_console, print_json
 from topologies.commands.reshard import show_progress
 from topologies.docker.state.state_guard import current_access
 from topologies.errors import ExitCode, ToolkitError

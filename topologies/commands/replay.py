@@ -18,7 +18,8 @@ from rich.progress import Progress, TextColumn, TimeElapsedColumn
 from topologies.backup.restore.by_copy import copy_into_closed_stack
 from topologies.backup.restore.digest_check import not_compared
 from topologies.commands._chosen_stack import YesOption
-from topologies.commands._command import JsonOption, StackOption, make_console, print_json
+from topologies.commands._command import JsonOption, StackOption
+from topologies.commands._output import make_console, print_json
 from topologies.data.copy.copy_snapshots import CopyResult
 from topologies.data.copy.stream import CopyProgress
 from topologies.data.digest import compare

@@ -17,8 +17,9 @@ from rich.progress import BarColumn, TextColumn, TimeElapsedColumn
 from rich.progress import Progress as ProgressBar
 
 from topologies.commands._chosen_stack import YesOption
-from topologies.commands._command import JsonOption, NameOption, make_console, new_app, print_json, stack_of
+from topologies.commands._command import JsonOption, NameOption, new_app, stack_of
 from topologies.commands._console import new_table
+from topologies.commands._output import make_console, print_json
 from topologies.docker.state.state_guard import current_access
 from topologies.errors import CheckFailed, UsageError
 from topologies.health.diagnosing.guarantees import WHY_THREE, lacks_voters

@@ -26,7 +26,8 @@ from topologies.backup.restore.rebuild_lost_nodes import prepare_blank_nodes, re
 from topologies.backup.restore.shard_count import bring_up, is_new, require_shards, spec_of
 from topologies.backup.stack_backups import StackBackups
 from topologies.commands._chosen_stack import YesOption
-from topologies.commands._command import JsonOption, StackOption, make_console, print_json
+from topologies.commands._command import JsonOption, StackOption
+from topologies.commands._output import make_console, print_json
 from topologies.commands.archive import restore_moment
 from topologies.commands.backup import backups_of
 from topologies.commands.replay import as_data as copy_as_data

@@ -7,7 +7,8 @@ from typing import Annotated
 
 import typer
 
-from topologies.commands._command import JsonOption, StackOption, make_console, print_json
+from topologies.commands._command import JsonOption, StackOption
+from topologies.commands._output import make_console, print_json
 from topologies.docker.state.state_guard import current_access
 from topologies.errors import ExitCode, InvalidInput, ToolkitError, UsageError
 from topologies.health.diagnosing.preconditions import require_rotatable

@@ -10,8 +10,8 @@ from typing import Annotated, Any
 
 import typer
 
-from topologies.commands._command import make_console
 from topologies.commands._numbers import seconds_option
+from topologies.commands._output import make_console
 from topologies.commands._spec_file import overrides_of
 from topologies.docker.engine.docker_client import docker_client
 from topologies.docker.images.provide import provide_image

@@ -5,7 +5,8 @@ from typing import Annotated
 
 import typer
 
-from topologies.commands._command import JsonOption, StackOption, make_console, print_json
+from topologies.commands._command import JsonOption, StackOption
+from topologies.commands._output import make_console, print_json
 from topologies.errors import ExitCode, ToolkitError
 from topologies.health.observing.observation import observe_stack
 from topologies.operations.converge.hand_back import sole_primary

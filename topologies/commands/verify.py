@@ -15,8 +15,9 @@ from rich.console import Console
 
 from topologies.checks.examination import examine_stack
 from topologies.checks.verify import Verification, check_stack, write_junit
-from topologies.commands._command import JsonOption, NameOption, make_console, print_json, stack_of
+from topologies.commands._command import JsonOption, NameOption, stack_of
 from topologies.commands._console import new_table
+from topologies.commands._output import make_console, print_json
 from topologies.commands._spec_file import overrides_of
 from topologies.docker.engine.tunnel import reach_stack
 from topologies.errors import ExitCode, Unreachable, UsageError

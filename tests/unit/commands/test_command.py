@@ -10,7 +10,8 @@ from typing import Annotated
 import pytest
 import typer
 
-from topologies.commands._command import DEBUG, JsonOption, StackOption, exit_code, print_json
+from topologies.commands._command import DEBUG, JsonOption, StackOption, exit_code
+from topologies.commands._output import print_json
 from topologies.errors import Busy, CheckFailed, ExitCode, InvalidInput, ToolkitError, Undetermined, Unreachable, UsageError
 from topologies.paths import PROJECT_FOLDER
 from topologies.servers.server_connection import Refused

@@ -11,7 +11,7 @@ from rich.text import Text
 
 from topologies.backup.job.protocol import BackupSummary
 from topologies.commands import backup
-from topologies.commands._command import make_console
+from topologies.commands._output import make_console
 from topologies.paths import PROJECT_FOLDER
 
 ASCII_LOCALE = {"LC_ALL": "C", "PYTHONUTF8": "0", "PYTHONCOERCECLOCALE": "0"}
