@@ -89,7 +89,7 @@ def _exposure(inventory: Inventory) -> tuple[Message, ...]:
     try:
         with closing(docker_client(LOCAL_HOST)) as client:
             names = list(open_servers(client, inventory))
-    except Unreachable, APIError:
+    except (Unreachable, APIError):  # fmt: skip
         return ()  # the diagnosis says that the state of containers is not known
     return (describe_open(names, inventory),) if names else ()
 
