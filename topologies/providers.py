@@ -1,6 +1,6 @@
 """Pulumi's dynamic providers: passwords, certificates, files, gates, convergence, restore and monitoring.
 
-Every stack's state refers to these classes, so their names and this module's path must not change. Imports are local because the
+Every stack's state refers to these classes, so their names and this module's path must not change. Imports are lazy because the
 Pulumi program loads this module too, and rarely needs the Redis client.
 """
 
@@ -10,7 +10,7 @@ import importlib
 import json
 import threading
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pulumi.dynamic import CheckFailure, CheckResult, CreateResult, DiffResult, ReadResult, ResourceProvider, UpdateResult
 
@@ -20,14 +20,46 @@ from topologies.stack.consent import has_consent, with_consent
 from topologies.stack.other_state import of_former_name
 from topologies.stack.pulumi_cli.failure_log import record
 from topologies.stack.pulumi_cli.provider_errors import use_plain_errors
-
-if TYPE_CHECKING:
-    from topologies.operations.converge.leaving_nodes import Change
-    from topologies.operations.converge.temporary_replicas import Surge
-    from topologies.stack.inventory import Access
-    from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
-    from topologies.util.progress import Report
-
+lazy from topologies.backup.lasting_volumes import keep_volumes, remove_keeper
+lazy from topologies.backup.restore.into_new_stack import close_new_nodes, restore_new_stack
+lazy from topologies.docker.engine.agent_engine import agent_elsewhere
+lazy from topologies.docker.state.state_guard import StateGuard, answering_engines
+lazy from topologies.docker.volumes.copy_to_volume import copy_to_volume
+lazy from topologies.docker.volumes.left_volumes import mark_left_volumes
+lazy from topologies.health.gather import describe_drift, needs_convergence
+lazy from topologies.health.observing.observation import observe_stack
+lazy from topologies.monitoring.shared_container import is_watched, join, leave
+lazy from topologies.operations.converge.address_changes import address_changes
+lazy from topologies.operations.converge.hand_back import hand_back, node_to_publish, sole_primary
+lazy from topologies.operations.converge.leaving_nodes import Change
+lazy from topologies.operations.converge.replacement_gate import await_turn
+lazy from topologies.operations.converge.scaling import reshape
+lazy from topologies.operations.converge.shard_ids import complete_shard_lists
+lazy from topologies.operations.converge.standby_links import has_outdated_link
+lazy from topologies.operations.converge.temporary_replicas import (
+    Surge,
+    remove_leftover_replicas,
+    remove_temporary_replicas,
+    with_temporary_replicas,
+)
+lazy from topologies.operations.converge.without_hosts import converge_without
+lazy from topologies.operations.rotation.revocations import announce_revocations
+lazy from topologies.security.bus_certificate import bus_certificate
+lazy from topologies.security.node_certificates import has_changed as have_certificates_changed
+lazy from topologies.security.node_certificates import renewed
+lazy from topologies.security.password_generations import has_changed as have_passwords_changed
+lazy from topologies.security.password_generations import outputs_for
+lazy from topologies.spec.checks.standby import can_be_site
+lazy from topologies.spec.host_names import LOCAL_HOST
+lazy from topologies.stack.absent_hosts import forgotten_hosts
+lazy from topologies.stack.deployed_settings import Deployed, of_credentials, refusal
+lazy from topologies.stack.inventory import Access, Credentials, Inventory, NodeEntry
+lazy from topologies.stack.kept import keep
+lazy from topologies.stack.pulumi_cli.parent_process import end_with_parent
+lazy from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
+lazy from topologies.stack.pulumi_cli.workspace import Workspace
+lazy from topologies.stack.stack_config import StackConfig
+lazy from topologies.util.progress import Report
 
 _not_in_state: dict[str, Any] = {}
 """Inputs kept out of Pulumi's state, keyed by a value that is in it. They last for one Pulumi run."""
@@ -68,9 +100,7 @@ class CredentialsProvider(_Provider):
         return CreateResult(id_="credentials", outs=_credentials(props, _kept(props)))
 
     def diff(self, _id: str, _olds: dict[str, Any], _news: dict[str, Any]) -> DiffResult:
-        from topologies.security.password_generations import has_changed  # noqa: PLC0415
-
-        return DiffResult(changes=has_changed(_news, _olds))
+        return DiffResult(changes=have_passwords_changed(_news, _olds))
 
     def update(self, _id: str, _olds: dict[str, Any], _news: dict[str, Any]) -> UpdateResult:
         return UpdateResult(outs=_credentials(_news, _olds))
@@ -85,8 +115,6 @@ def _load_early(is_new: bool) -> None:
 
 
 def _credentials(props: dict[str, Any], known: dict[str, Any]) -> dict[str, Any]:
-    from topologies.security.password_generations import outputs_for  # noqa: PLC0415
-
     return outputs_for(props, known)
 
 
@@ -96,10 +124,7 @@ def _kept(props: dict[str, Any]) -> dict[str, Any]:
     return outputs
 
 
-def _home(name: str | None) -> "PulumiStack":
-    from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack  # noqa: PLC0415
-    from topologies.stack.pulumi_cli.workspace import Workspace  # noqa: PLC0415
-
+def _home(name: str | None) -> PulumiStack:
     return PulumiStack(name, Workspace(Path.cwd()))
 
 
@@ -107,9 +132,6 @@ def _outdated(olds: dict[str, Any], news: dict[str, Any]) -> str | Message | Non
     """Why the settings of this clone must not be deployed."""
     if olds.get("settings") == news["settings"]:  # all other resources wait for this check, and its imports are slow
         return None
-    from topologies.stack.deployed_settings import Deployed, of_credentials, refusal  # noqa: PLC0415
-    from topologies.stack.stack_config import StackConfig  # noqa: PLC0415
-
     local = Deployed.model_validate_json(news["settings"]).values
     return refusal(StackConfig(news["stack"], Path.cwd()), local, of_credentials(_home(news["stack"]), olds))
 
@@ -136,9 +158,6 @@ def _agent_elsewhere(olds: dict[str, Any], news: dict[str, Any]) -> str | Messag
     """Why this machine cannot have the backup agent."""
     if olds.get("agent_engine") == news.get("agent_engine"):
         return None
-    from topologies.docker.engine.agent_engine import agent_elsewhere  # noqa: PLC0415
-    from topologies.stack.absent_hosts import forgotten_hosts  # noqa: PLC0415
-
     return agent_elsewhere(news.get("stack", ""), olds.get("agent_engine"), news.get("agent_engine"), forgotten_hosts())
 
 
@@ -146,18 +165,12 @@ class CertificatesProvider(_Provider):
     """The stack's certificate authority and a certificate for each node; see `security/node_certificates.py`."""
 
     def create(self, props: dict[str, Any]) -> CreateResult:
-        from topologies.security.node_certificates import renewed  # noqa: PLC0415
-
         return CreateResult(id_="certificates", outs=renewed(props, _kept(props)))
 
     def diff(self, _id: str, _olds: dict[str, Any], _news: dict[str, Any]) -> DiffResult:
-        from topologies.security.node_certificates import has_changed  # noqa: PLC0415
-
-        return DiffResult(changes=has_changed(_news, _olds))
+        return DiffResult(changes=have_certificates_changed(_news, _olds))
 
     def update(self, _id: str, _olds: dict[str, Any], _news: dict[str, Any]) -> UpdateResult:
-        from topologies.security.node_certificates import renewed  # noqa: PLC0415
-
         return UpdateResult(outs=renewed(_news, _olds))
 
 
@@ -177,8 +190,6 @@ class BusCertificateProvider(_Provider):
 
 
 def _bus_certificate(props: dict[str, Any], known: dict[str, Any]) -> dict[str, Any]:
-    from topologies.security.bus_certificate import bus_certificate  # noqa: PLC0415
-
     return bus_certificate(props.get("rotation"), known)
 
 
@@ -207,9 +218,6 @@ class FilesProvider(_Provider):
 
 
 def _copied(props: dict[str, Any]) -> dict[str, Any]:
-    from topologies.docker.volumes.copy_to_volume import copy_to_volume  # noqa: PLC0415
-    from topologies.spec.host_names import LOCAL_HOST  # noqa: PLC0415
-
     files = _not_in_state[props["digest"]]
     copy_to_volume(props["stack"], props["volume"], props["image"], files, props.get("engine", LOCAL_HOST))
     return {name: props[name] for name in ("carrier", "digest")}
@@ -243,12 +251,6 @@ class ConvergenceProvider(_Provider):
         return UpdateResult(outs=_converged(_olds, _news))
 
     def delete(self, _id: str, _props: dict[str, Any]) -> None:
-        from topologies.backup.lasting_volumes import remove_keeper  # noqa: PLC0415
-        from topologies.docker.state.state_guard import StateGuard, answering_engines  # noqa: PLC0415
-        from topologies.operations.converge.temporary_replicas import remove_leftover_replicas  # noqa: PLC0415
-        from topologies.stack.inventory import Inventory  # noqa: PLC0415
-        from topologies.stack.kept import keep  # noqa: PLC0415
-
         home, inventory = _home(_props.get("pulumi_stack")), Inventory.model_validate(_props["inventory"])
         if home.name and home.is_callable:  # else the next `up` warns of its new passwords
             guard = StateGuard(home, inventory.stack, inventory.owner, answering_engines(inventory.declared.hosts))
@@ -259,8 +261,6 @@ class ConvergenceProvider(_Provider):
         remove_keeper(inventory.stack, lambda line: print(line, flush=True))
 
     def read(self, id_: str, props: dict[str, Any]) -> ReadResult:
-        from topologies.health.gather import describe_drift  # noqa: PLC0415
-
         known = {name: value for name, value in props.items() if name != "drift"}
         found = describe_drift(_access(props))
         return ReadResult(id_, {**known, "drift": list(found)} if found else known)
@@ -293,15 +293,10 @@ class PrimaryProvider(_Provider):
 
 
 def _has_other_primary(node: str, props: dict[str, Any]) -> bool:
-    from topologies.health.observing.observation import observe_stack  # noqa: PLC0415
-    from topologies.operations.converge.hand_back import sole_primary  # noqa: PLC0415
-
     return sole_primary(observe_stack(_access(json.loads(props["stack"])))) != node
 
 
 def _published(before: str | None, props: dict[str, Any]) -> dict[str, Any]:
-    from topologies.operations.converge.hand_back import node_to_publish  # noqa: PLC0415
-
     return {"node": node_to_publish(_access(json.loads(props["stack"])), before, lambda line: print(line, flush=True))}
 
 
@@ -313,9 +308,6 @@ class ClosingProvider(_Provider):
     """
 
     def create(self, props: dict[str, Any]) -> CreateResult:
-        from topologies.backup.restore.into_new_stack import close_new_nodes  # noqa: PLC0415
-        from topologies.spec.host_names import LOCAL_HOST  # noqa: PLC0415
-
         engines = props.get("engines") or {}
         close_new_nodes(props["image"], {volume: engines.get(volume, LOCAL_HOST) for volume in props["volumes"]}, props["source"])
         return CreateResult(id_="closed", outs=props)
@@ -347,31 +339,21 @@ class MonitoringProvider(_Provider):
         return CreateResult(id_=f"monitored-{props['stack']}", outs=_monitored(props))
 
     def diff(self, _id: str, _olds: dict[str, Any], _news: dict[str, Any]) -> DiffResult:
-        from topologies.monitoring.shared_container import is_watched  # noqa: PLC0415
-
         return DiffResult(changes=_olds["registration"] != _news["registration"] or not is_watched(_news["stack"]))
 
     def update(self, _id: str, _olds: dict[str, Any], _news: dict[str, Any]) -> UpdateResult:
         return UpdateResult(outs=_monitored(_news))
 
     def delete(self, _id: str, _props: dict[str, Any]) -> None:
-        from topologies.monitoring.shared_container import leave  # noqa: PLC0415
-
         leave(_props["stack"])
 
 
 def _monitored(props: dict[str, Any]) -> dict[str, Any]:
-    from topologies.monitoring.shared_container import join  # noqa: PLC0415
-
     join(props["stack"], props["registration"])
     return props
 
 
 def _restored(props: dict[str, Any]) -> str:
-    from topologies.backup.restore.into_new_stack import restore_new_stack  # noqa: PLC0415
-    from topologies.stack.inventory import Access, Credentials, Inventory  # noqa: PLC0415
-    from topologies.stack.pulumi_cli.parent_process import end_with_parent  # noqa: PLC0415
-
     end_with_parent()
     access = Access(inventory=Inventory.model_validate(props["inventory"]), credentials=Credentials.of(props["credentials"]))
     return restore_new_stack(access, props["source"], report=lambda line: print(line, flush=True))
@@ -379,16 +361,11 @@ def _restored(props: dict[str, Any]) -> str:
 
 def _has_problems(props: dict[str, Any]) -> bool:
     """Whether something is wrong with the running stack, which an update has to repair even if nothing else changes."""
-    from topologies.health.gather import needs_convergence  # noqa: PLC0415
-    from topologies.spec.checks.standby import can_be_site  # noqa: PLC0415
-
     access = _access(props)
     if needs_convergence(access):
         return True
     if not can_be_site(access.inventory.declared):
         return False
-    from topologies.operations.converge.standby_links import has_outdated_link  # noqa: PLC0415
-
     return has_outdated_link(access)
 
 
@@ -409,11 +386,8 @@ def _shards(props: dict[str, Any]) -> int | None:
     return int(cluster["shards"]) if cluster else None
 
 
-def change_of(olds: dict[str, Any], news: dict[str, Any]) -> "Change":
+def change_of(olds: dict[str, Any], news: dict[str, Any]) -> Change:
     """Derive the Change from the old and new inputs, including one that an interrupted update left unfinished."""
-    from topologies.operations.converge.leaving_nodes import Change  # noqa: PLC0415
-    from topologies.stack.inventory import NodeEntry  # noqa: PLC0415
-
     standing = news.get("standing") or {}
     return Change(
         leaving=tuple(NodeEntry.model_validate(entry) for entry in standing.get("leaving", ())),
@@ -469,10 +443,6 @@ def _is_due(gate: dict[str, Any]) -> bool:
 
 
 def _pass_gate(gate: dict[str, Any]) -> None:
-    from topologies.operations.converge.replacement_gate import await_turn  # noqa: PLC0415
-    from topologies.stack.inventory import NodeEntry  # noqa: PLC0415
-    from topologies.stack.pulumi_cli.parent_process import end_with_parent  # noqa: PLC0415
-
     end_with_parent()
     name, known = gate["node"], _not_in_state.get(gate["container"], {})
     if not known.get("stack"):
@@ -485,42 +455,26 @@ def _pass_gate(gate: dict[str, Any]) -> None:
     await_turn(_access(stack), name, lambda line: print(line, flush=True), surge, moves, leaving)
 
 
-def _surge(props: dict[str, Any]) -> "Surge | None":
-    from topologies.operations.converge.temporary_replicas import Surge  # noqa: PLC0415
-    from topologies.stack.inventory import NodeEntry  # noqa: PLC0415
-
+def _surge(props: dict[str, Any]) -> Surge | None:
     nodes = tuple(NodeEntry.model_validate(entry) for entry in props.get("surge") or ())
     return Surge(nodes, props.get("image", "")) if nodes else None
 
 
-def _access(props: dict[str, Any]) -> "Access":
-    from topologies.stack.inventory import Access, Credentials, Inventory  # noqa: PLC0415
-
+def _access(props: dict[str, Any]) -> Access:
     inventory = Inventory.model_validate(with_consent(props["inventory"]))
     return Access(inventory=inventory, credentials=Credentials.of(props["credentials"]))
 
 
-def _hand_back(olds: dict[str, Any], news: dict[str, Any], report: "Report") -> None:
+def _hand_back(olds: dict[str, Any], news: dict[str, Any], report: Report) -> None:
     """Give the published primary its role back, after it has handed over for the replacement of its container."""
     published = (news.get("standing") or {}).get("published")
     has_new_containers = olds.get("revisions", {}).get("containers") != news["revisions"]["containers"]
     access = _access(news)
     if published and has_new_containers and access.inventory.published_primary:
-        from topologies.operations.converge.hand_back import hand_back  # noqa: PLC0415
-
         hand_back(access, published, report)
 
 
 def _converged(olds: dict[str, Any], news: dict[str, Any]) -> dict[str, Any]:
-    from topologies.backup.lasting_volumes import keep_volumes  # noqa: PLC0415
-    from topologies.docker.volumes.left_volumes import mark_left_volumes  # noqa: PLC0415
-    from topologies.operations.converge.address_changes import address_changes  # noqa: PLC0415
-    from topologies.operations.converge.scaling import reshape  # noqa: PLC0415
-    from topologies.operations.converge.shard_ids import complete_shard_lists  # noqa: PLC0415
-    from topologies.operations.converge.temporary_replicas import remove_temporary_replicas, with_temporary_replicas  # noqa: PLC0415
-    from topologies.stack.inventory import Inventory  # noqa: PLC0415
-    from topologies.stack.pulumi_cli.parent_process import end_with_parent  # noqa: PLC0415
-
     def report(line: str) -> None:
         print(line, flush=True)
 
@@ -528,8 +482,6 @@ def _converged(olds: dict[str, Any], news: dict[str, Any]) -> dict[str, Any]:
     access, kept = _access(news), dict[str, Any]()
     keep_volumes(access.inventory.stack, access.inventory.declared.backup, report)
     if absent := (news.get("standing") or {}).get("absent"):
-        from topologies.operations.converge.without_hosts import converge_without  # noqa: PLC0415
-
         result = converge_without(access, absent, report)
         kept = {"trusted_by_sentinels": _trusted_by_sentinels(olds)}
     else:
@@ -540,8 +492,6 @@ def _converged(olds: dict[str, Any], news: dict[str, Any]) -> dict[str, Any]:
         mark_left_volumes(access.inventory)
         _hand_back(olds, news, report)
     if _has_old_passwords(news) or olds.get("has_revocations"):
-        from topologies.operations.rotation.revocations import announce_revocations  # noqa: PLC0415
-
         announce_revocations(access, absent or ())
         kept["has_revocations"] = _has_old_passwords(news)
     for line in address_changes(Inventory.model_validate(olds["inventory"]), access.inventory) if olds else ():

@@ -58,6 +58,7 @@ from topologies.stack.pulumi_cli.virtualenv import require_virtualenv
 from topologies.stack.spec_project import PREVIEW_VARIABLE, SpecProject
 from topologies.stack.stack_config import OWNER_KEY, PROJECT
 from topologies.util.byte_sizes import format_bytes
+lazy from topologies.monitoring.receiver_check import require_valid_receivers
 
 
 def run() -> None:
@@ -201,8 +202,6 @@ def _check_spec(spec: Spec, stack: str, memory_bytes: int) -> None:
     for warning in (*findings.warnings, *too_much_for(memory_bytes, spec)):
         pulumi.log.warn(str(warning))
     if spec.monitoring and spec.monitoring.alertmanager:
-        from topologies.monitoring.receiver_check import require_valid_receivers  # noqa: PLC0415 - slow, and few stacks have one
-
         require_valid_receivers(stack, spec.monitoring.alertmanager)
 
 

@@ -4,13 +4,12 @@ from typing import Any
 
 import pytest
 
-from topologies.docker.volumes import copy_to_volume
 from topologies.providers import FilesProvider
 
 
 def test_files_are_copied_although_the_state_does_not_have_them(monkeypatch: pytest.MonkeyPatch) -> None:
     copied: list[dict[str, str]] = []
-    monkeypatch.setattr(copy_to_volume, "copy_to_volume", lambda _stack, _volume, _image, files, _host: copied.append(files))
+    monkeypatch.setattr("topologies.providers.copy_to_volume", lambda _stack, _volume, _image, files, _host: copied.append(files))
     place = {"stack": "shop", "volume": "redis-shop-config", "image": "sha256:1", "carrier": "c1"}
 
     def checked(digest: str, text: str, olds: dict[str, Any]) -> dict[str, Any]:

@@ -7,12 +7,10 @@ import pytest
 from tests.unit.observations import formed, inventory_of, observed, primary, silent
 from topologies.health import gather
 from topologies.health.observing.observation import NodeState
-from topologies.operations.converge import scaling, without_hosts
 from topologies.operations.converge.converge import ConvergeResult
 from topologies.operations.converge.leaving_nodes import Change
 from topologies.providers import ConvergenceProvider, CredentialsProvider, change_of
 from topologies.stack.inventory import Access
-from topologies.stack.pulumi_cli import parent_process
 
 
 def props(shards: int = 3, standing: dict[str, Any] | None = None, topology: str = "cluster") -> dict[str, Any]:
@@ -96,10 +94,10 @@ def test_sentinels_restart_for_other_authorities_also_when_these_came_while_a_ho
         changes.append(change)
         return found
 
-    monkeypatch.setattr(without_hosts, "converge_without", lambda *_: found)
-    monkeypatch.setattr(scaling, "reshape", reshape)
-    monkeypatch.setattr("topologies.docker.volumes.left_volumes.mark_left_volumes", lambda *_: None)
-    monkeypatch.setattr(parent_process, "end_with_parent", lambda: None)
+    monkeypatch.setattr("topologies.providers.converge_without", lambda *_: found)
+    monkeypatch.setattr("topologies.providers.reshape", reshape)
+    monkeypatch.setattr("topologies.providers.mark_left_volumes", lambda *_: None)
+    monkeypatch.setattr("topologies.providers.end_with_parent", lambda: None)
     provider, state = ConvergenceProvider(), dict[str, Any]()
     for ca, absent, restarts in (
         ("old", [], False),
@@ -126,7 +124,7 @@ def test_a_stack_under_another_name_would_start_without_its_data() -> None:
 
 
 def test_a_stack_of_an_earlier_release_learns_its_pulumi_stack_without_a_convergence(monkeypatch):
-    monkeypatch.setattr(scaling, "reshape", lambda *_: pytest.fail("the servers were touched"))
+    monkeypatch.setattr("topologies.providers.reshape", lambda *_: pytest.fail("the servers were touched"))
     news = {**props(), "pulumi_stack": "organization/shop/dev"}
     assert changes(props(), news)
     assert ConvergenceProvider().update("id", props(), news).outs == news

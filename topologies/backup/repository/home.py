@@ -4,7 +4,6 @@ import contextlib
 import fcntl
 import itertools
 import json
-import os
 import secrets
 import time
 from collections.abc import Iterable, Iterator
@@ -15,7 +14,7 @@ from topologies.backup.docker_objects import HOME
 from topologies.backup.repository.manifest import make_id
 from topologies.backup.repository.restic import SSH_KEY, SSH_KNOWN_HOSTS
 from topologies.errors import Busy, InvalidInput, ToolkitError
-from topologies.util.drafts import draft_of
+from topologies.util.drafts import write_whole
 from topologies.util.file_locks import try_lock
 from topologies.util.waiting import Deadline
 
@@ -169,13 +168,7 @@ class BackupHome:
         """Write a file for its owner alone, completely or not at all."""
         target = self.folder / name
         target.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-        draft = draft_of(target)
-        draft.touch(mode=0o600)
-        with draft.open("w") as file:
-            file.write(text)
-            file.flush()
-            os.fsync(file.fileno())
-        draft.replace(target)
+        write_whole(target, text, mode=0o600)
 
     @contextlib.contextmanager
     def lock(self, what: str) -> Iterator[None]:

@@ -15,6 +15,10 @@ from topologies.provision.preflight.survey import Clients
 from topologies.provision.preflight.update import Update, refuse
 from topologies.remedies import Remedy, advised
 from topologies.stack.consent import has_consent
+lazy from topologies.operations.converge.standby_links import require_source
+lazy from topologies.provision.preflight import stored_data
+lazy from topologies.provision.preflight.change_preview import data_refusal, kept_files_refusal, preview_change, unseen_nodes
+lazy from topologies.security.ca_folder import ca_folder, read_ca_folder
 
 
 def check_with_servers(update: Update, clients: Clients) -> None:
@@ -24,8 +28,6 @@ def check_with_servers(update: Update, clients: Clients) -> None:
     if plan.spec.tls.is_on:
         _require_valid_authority(plan)
     if plan.spec.standby_of and update.is_new:  # an existing standby must come up even if its source is lost
-        from topologies.operations.converge.standby_links import require_source  # noqa: PLC0415
-
         require_source(plan.stack, plan.spec)
     _require_own_volumes(update)
     if update.affects_data or update.has_kept_data or update.lowers_memory:
@@ -49,8 +51,6 @@ def _client_with_passwords(update: Update, clients: Clients) -> docker.DockerCli
 
 def _require_valid_authority(plan: Plan) -> None:
     """Raises InvalidInput when clients would refuse the certificates from the folder of `tls.ca`."""
-    from topologies.security.ca_folder import ca_folder, read_ca_folder  # noqa: PLC0415
-
     if folder := ca_folder(plan.spec):
         for warning in read_ca_folder(folder, certified_names(plan)).warnings:
             pulumi.log.warn(warning)
@@ -69,9 +69,6 @@ def _require_own_volumes(update: Update) -> None:
 
 def require_fitting_data(update: Update, clients: Clients) -> None:
     """Raises PlanRefused when the plan would cost data: in the memory of running nodes, or on the volumes of all others."""
-    from topologies.provision.preflight import stored_data  # noqa: PLC0415
-    from topologies.provision.preflight.change_preview import data_refusal, unseen_nodes  # noqa: PLC0415
-
     plan = update.plan
     client = _client_with_passwords(update, clients)
     if refusal := data_refusal(client, update.existing, plan, update.replaced):
@@ -83,8 +80,6 @@ def require_fitting_data(update: Update, clients: Clients) -> None:
 
 
 def _require_merged_files(update: Update) -> None:
-    from topologies.provision.preflight.change_preview import kept_files_refusal  # noqa: PLC0415
-
     plan = update.plan
     if plan.spec.change.accept_loss or has_consent(plan.stack):
         return
@@ -101,8 +96,6 @@ def _require_readable_entries(update: Update, clients: Clients) -> None:
 
 
 def _require_safe_shape_change(update: Update, client: docker.DockerClient) -> None:
-    from topologies.provision.preflight.change_preview import preview_change  # noqa: PLC0415
-
     plan = update.plan
     change = preview_change(client, update.existing, plan, update.shape_change)
     accepts_loss = plan.spec.change.accept_loss or has_consent(plan.stack)

@@ -45,7 +45,7 @@ def test_a_gate_runs_exactly_when_it_is_due_whatever_the_state_says() -> None:
 
 def test_a_gate_knows_the_stack_and_keeps_nothing_of_it_in_the_state(monkeypatch: pytest.MonkeyPatch) -> None:
     seen: list[tuple[Access, str]] = []
-    monkeypatch.setattr(replacement_gate, "await_turn", lambda access, name, *_: seen.append((access, name)))
+    monkeypatch.setattr("topologies.providers.await_turn", lambda access, name, *_: seen.append((access, name)))
     gate = GateProvider()
     kept = checked("node-1-1", is_due=True, stack=json.dumps({**PROPS, "surge": [], "image": ""}))
     assert kept == {"node": "node-1-1", "container": "redis-shop-node-1-1"} == gate.update("gate-node-1-1", {}, kept).outs
@@ -90,7 +90,7 @@ def test_what_a_refresh_noted_asks_for_an_update(monkeypatch: pytest.MonkeyPatch
 
 @pytest.mark.parametrize("found", [(), ("node-1: hz is 10, declared 20",)])
 def test_a_refresh_keeps_everything_and_notes_the_drift_of_now(found: tuple[str, ...], monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(gather, "describe_drift", lambda _access: found)
+    monkeypatch.setattr("topologies.providers.describe_drift", lambda _access: found)
     outs = ConvergenceProvider().read("c", {**PROPS, "drift": ["an old one"]}).outs
     assert outs == PROPS | ({"drift": list(found)} if found else {})
 
