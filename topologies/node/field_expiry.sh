@@ -135,15 +135,17 @@ return corrected
 
 # Facts
 
-# has_word PATTERN FILE…: true if a word of a command matches. A value may match too, which only costs time.
+# has_word WORDS FILE…: true if a command has one of these words. A value may match too, which only costs time.
 has_word() {
-    local pattern="$1"
+    local words="$1" lines
     shift
-    LC_ALL=C grep -qaixE "($pattern)." "$@"
+    # shellcheck disable=SC2086 # one line for each word
+    lines=$(printf '%s\r\n' $words)
+    LC_ALL=C grep -qaixF -e "$lines" "$@" # busybox takes three times as long for a regular expression
 }
 
 # needs_correction INCREMENT…: a log in which no field has an expiry is read once.
-needs_correction() { has_word 'HPEXPIREAT|HPERSIST|FXX' "$@" && has_word 'HINCRBY|HPERSIST|FXX' "$@"; }
+needs_correction() { has_word 'HPEXPIREAT HPERSIST FXX' "$@" && has_word 'HINCRBY HPERSIST FXX' "$@"; }
 
 fingerprint() { stat -c %i:%s:%Y "$1" 2>/dev/null; }
 
