@@ -450,6 +450,7 @@ await_safe_start() {
         elif [ -n "$successor" ] && [ "$TOPOLOGY" = replication ] && promote_stand_in "$successor" "$views"; then
             # shellcheck disable=SC2034 # `settle_role` reads it
             stand_in=$successor
+            learn_reach_of_pin # The stand-in may be a replica again before the first review.
             continue
         fi
 

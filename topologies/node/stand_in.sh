@@ -26,6 +26,19 @@ has_copied() {
     esac
 }
 
+# adopt_claims STAND_IN: a restarted stand-in vouches for the files that it has loaded (start_offset.sh). This node has that data in
+# place of its own now, and the other replicas judge their replaced files by what its title says.
+adopt_claims() {
+    local source="$1" title
+    [ "$(ask admin "$source" "$PORT" INFO stats | field total_net_repl_input_bytes)" = 0 ] || return 0
+    title=$(ask admin "$source" "$PORT" CONFIG GET proc-title-template)
+    # shellcheck disable=SC2034 # `identity` reads it
+    continues=$(printf '%s\n' "$title" | sed -n 's/.* continues:\([^ ]*\).*/\1/p')
+    remember continues
+    printf '%s\n' "$title" | sed -n 's/.* log-tail:\([^ ]*\).*/\1/p' > "$LOG_TAIL"
+    set_title
+}
+
 # ask_for_role STAND_IN: true when this node is primary afterwards. FAILOVER pauses writes until this node has all of them.
 ask_for_role() {
     local source="$1"
@@ -49,6 +62,7 @@ take_role_back() {
         alive || return 1
         sleep 0.1
     done
+    adopt_claims "$source"
     if ! await "$PEERS_SECONDS" ask_for_role "$source"; then
         say "$source stays primary; \`redis-topologies up --stack $STACK\` brings the role back"
         return 0
