@@ -1,22 +1,27 @@
 """Moves misplaced keys to the node that owns their slot.
 
-MIGRATE runs without REPLACE: of a key that the owner has too, the owner's copy stays, and the misplaced one is deleted only after
-the owner has confirmed that it has the key. Meanwhile the slot is marked as IMPORTING on the holder, because a server refuses
-commands on keys of a slot that it neither owns nor imports. If the repair is interrupted, that mark makes the slot look half
-moved, and `resume` moves it to the holder: nothing is lost.
+MIGRATE runs without REPLACE: of a key that the owner has too, the owner's copy stays. The misplaced one is deleted only
+after the owner has the same value, under that name or another one.
+
+Meanwhile the slot is marked as IMPORTING on the holder, because a server refuses commands on keys of a slot that it neither owns
+nor imports. If the repair is interrupted, that mark makes the slot look half moved, and `resume` moves it to the holder: nothing
+is lost.
 
 A time series may lose its compaction rules in MIGRATE. So it is copied first, and deleted only after the owner has those rules.
 """
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any
+from typing import Any, NoReturn
 
 from topologies.errors import CheckFailed, Unreachable
+from topologies.operations.reshard.lease import KEY as JOURNAL
 from topologies.operations.reshard.migrate import migrate_command
+from topologies.operations.reshard.replaced_keys import other_name
 from topologies.repair.problem_types import MisplacedKeys
 from topologies.servers.capacity import more_memory
 from topologies.servers.key_connection import KeyLink, RawCommand
+from topologies.servers.resp import restore_command
 from topologies.servers.server_connection import Refused, worked
 from topologies.servers.slot_keys import BATCH_BYTES, BATCH_KEYS, KeyBatch, count_keys, used_databases
 from topologies.spec.modules import time_series
@@ -28,6 +33,8 @@ MOST_KEYS = 100_000
 ROUNDS = 3
 """Of moving and deleting; more than one is needed only when keys expire or appear in between."""
 ALREADY_THERE = "BUSYKEY"
+GONE = -2
+"""The expiry of a key that does not exist."""
 
 
 @dataclass(frozen=True)
@@ -35,16 +42,18 @@ class MisplacedKeysResult:
     """How many keys moved to their owner, and how many copies were deleted because the owner has the key.
 
     `unlinked` are the time series into which the owner refused to compact, because its own keys conflict with that rule.
+    `second_values` are the names under which the owner keeps the copies that differed from its own.
     """
 
     moved: int
     deleted: int
     unlinked: tuple[str, ...] = ()
+    second_values: tuple[bytes, ...] = ()
 
 
 @dataclass
 class _CopiedFamilies:
-    keys: int = 0
+    keys: set[tuple[int, bytes]] = field(default_factory=set)
     unlinked: list[bytes] = field(default_factory=list)
 
 
@@ -57,6 +66,7 @@ def move_misplaced_keys(
     """
     moved = deleted = 0
     unlinked: set[bytes] = set()
+    second_values: list[bytes] = []
     holder, owner = (KeyLink(access, access.inventory.node(name)) for name in (misplaced.node, misplaced.owner))
     try:
         holder.ensure_ours()
@@ -73,9 +83,13 @@ def move_misplaced_keys(
                     unlinked.update(families.unlinked)
                     _move(access, holder, owner, slots)
                     left = _count(holder, slots)
-                    copies = _delete_copies(holder, owner, slots) if left else 0
-                    moved += before - left + families.keys
-                    deleted += copies - families.keys
+                    copies = 0
+                    for batch in _batches(holder, slots) if left else ():
+                        shared = _shared_with(owner, batch)
+                        second_values += _keep_second_values(access, holder, owner, shared, families.keys)
+                        copies += _delete(holder, shared)
+                    moved += before - left + len(families.keys)
+                    deleted += copies - len(families.keys)
                     if left == copies:
                         break
                 else:
@@ -86,7 +100,8 @@ def move_misplaced_keys(
     finally:
         holder.close()
         owner.close()
-    return MisplacedKeysResult(moved, deleted, tuple(key.decode(errors="backslashreplace") for key in sorted(unlinked)))
+    unlinked_names = tuple(key.decode(errors="backslashreplace") for key in sorted(unlinked))
+    return MisplacedKeysResult(moved, deleted, unlinked_names, tuple(second_values))
 
 
 def _count(holder: KeyLink, slots: Sequence[int]) -> int:
@@ -127,7 +142,7 @@ def _copy_families(access: Access, holder: KeyLink, owner: KeyLink, slots: Seque
             if rules := time_series.Links.of(info).rules:
                 family = replace(batch, keys=(source, *(rule[0] for rule in rules)))
                 new = _copy_missing(access, holder, owner, family)
-                copied.keys += len(new)
+                copied.keys.update((batch.database, key) for key in new)
                 copied.unlinked += time_series.link(owner.ask, source, rules, is_copy=source in new)
     return copied
 
@@ -151,20 +166,43 @@ def _move(access: Access, holder: KeyLink, owner: KeyLink, slots: Sequence[int])
 
 def _migrate(access: Access, holder: KeyLink, owner: KeyLink, batch: KeyBatch, copy: bool = False) -> None:
     reply: Any = holder.raw([migrate_command(access, owner.node, batch, replace=False, copy=copy)], batch.database)[0]
-    if not isinstance(reply, Refused) or ALREADY_THERE in str(reply):
-        return
-    if "OOM" in str(reply):
+    if isinstance(reply, Refused) and ALREADY_THERE not in str(reply):
+        _raise_refusal(access, holder, owner, reply)
+
+
+def _raise_refusal(access: Access, holder: KeyLink, owner: KeyLink, reply: Refused) -> NoReturn:
+    if "OOM" in str(reply) or "maxmemory" in str(reply):
         room = more_memory(access.inventory.stack, access.inventory.declared.memory.maxmemory)
         raise CheckFailed(f"{owner.node.name} has no memory for keys that belong to it", room)
     raise Unreachable(f"{holder.node.name} could not move keys to {owner.node.name}: {reply}")
 
 
-def _delete_copies(holder: KeyLink, owner: KeyLink, slots: Sequence[int]) -> int:
-    """Delete the keys that their owner has in the same database; returns how many."""
-    deleted = 0
-    for batch in _batches(holder, slots):
-        found: list[Any] = owner.raw([("EXISTS", key) for key in batch.keys], batch.database)
-        copies = [key for key, exists in zip(batch.keys, found, strict=True) if worked(exists)]
-        replies = holder.raw(_after_asking(("UNLINK", key) for key in copies), batch.database)
-        deleted += sum(worked(reply) for reply in replies[1::2])
-    return deleted
+def _shared_with(owner: KeyLink, batch: KeyBatch) -> KeyBatch:
+    """The keys of a batch that their owner has too, in the same database."""
+    found: list[Any] = owner.raw([("EXISTS", key) for key in batch.keys], batch.database)
+    return replace(batch, keys=tuple(key for key, exists in zip(batch.keys, found, strict=True) if worked(exists)))
+
+
+def _keep_second_values(
+    access: Access, holder: KeyLink, owner: KeyLink, shared: KeyBatch, just_copied: Collection[tuple[int, bytes]]
+) -> list[bytes]:
+    """Give the owner the holder's values that differ from its own, under other names; returns those names."""
+    database = shared.database
+    keys = [key for key in shared.keys if key != JOURNAL.encode() and (database, key) not in just_copied]
+    dumps = holder.raw(_after_asking(("DUMP", key) for key in keys), database)[1::2]
+    expiries = holder.raw(_after_asking(("PEXPIRETIME", key) for key in keys), database)[1::2]
+    own_dumps = owner.raw([("DUMP", key) for key in keys], database)
+    restores = {}
+    for key, dump, expires_ms, own_dump in zip(keys, dumps, expiries, own_dumps, strict=True):
+        if worked(dump) not in (None, worked(own_dump)) and worked(expires_ms) != GONE:
+            name = other_name(key)
+            restores[name] = restore_command(name, dump, expires_ms)
+    for reply in owner.raw(list(restores.values()), database):
+        if isinstance(reply, Refused):
+            _raise_refusal(access, holder, owner, reply)
+    return list(restores)
+
+
+def _delete(holder: KeyLink, batch: KeyBatch) -> int:
+    replies = holder.raw(_after_asking(("UNLINK", key) for key in batch.keys), batch.database)
+    return sum(worked(reply) for reply in replies[1::2])

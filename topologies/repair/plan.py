@@ -190,8 +190,7 @@ def _steps(problem: RepairableProblem, inventory: Inventory, ids: Mapping[str, s
         case MisplacedKeys(node=node, owner=owner, slots=slots):
             text = (
                 f"{plural(problem.keys, 'key')} of slots {shorten(slots)} move from {node} to {owner}, which owns these slots; "
-                "copies of "
-                f"keys that {owner} has are deleted from {node}"
+                f"copies of keys that {owner} has are deleted from {node}, and kept under another name if they differ"
             )
             yield Step("home", text, misplaced=problem)
         case StaleNodeEntry(node_id=node_id, by=by):

@@ -28,12 +28,14 @@ from topologies.operations.converge.lost_data import settle_lost_data
 from topologies.operations.converge.wait_until_settled import await_settled
 from topologies.operations.reshard.journal import Journal, JournalEntry, timestamp
 from topologies.operations.reshard.move_slots import Watch, resume
+from topologies.operations.reshard.replaced_keys import describe_kept
 from topologies.repair.evidence import CloserLook, look_closer
 from topologies.repair.misplaced_keys import move_misplaced_keys
 from topologies.repair.plan import RepairPlan, Step, plan_convergence, plan_repair
 from topologies.repair.problem_types import PASSING, MissingPeer, UnreachableNode
 from topologies.servers.node_connections import Fleet
 from topologies.stack.inventory import Access
+from topologies.util.plural import plural
 from topologies.util.progress import Report
 
 MOST_ROUNDS = 12
@@ -273,6 +275,10 @@ class _ClusterRepair:
                 f"{result.moved:,} keys moved from {misplaced.node} to {misplaced.owner}, {result.deleted:,} copies were deleted "
                 f"from {misplaced.node}"
             )
+            if result.second_values:
+                count = plural(len(result.second_values), "key")
+                kept = describe_kept(result.second_values)
+                lines.append(f"{count} had two values. Clients go on with that of {misplaced.owner}. The other one is {kept}")
             if result.unlinked:
                 names = ", ".join(map(repr, result.unlinked))
                 lines.append(f"{misplaced.owner} refused the compaction rules into {names}, which conflict with its own keys")

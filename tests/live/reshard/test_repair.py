@@ -181,6 +181,9 @@ def test_stray_keys_go_home_and_second_copies_do_not_replace_what_the_owner_has(
     assert any(f"{len(gone) - 1:,} keys moved from {THREE} to {TWO}, 1 copies were deleted" in line for line in done["did"])
     assert_whole(access)
     assert fleet.links[TWO].ask("GET", written_since) == "newer"
+    (kept,) = [key.decode() for key in stored(access, live) if key.startswith(b"redis-topologies:replaced:")]
+    assert any(kept in line for line in done["did"])
+    assert fleet.links[TWO].ask("GETDEL", kept) == ledger.acknowledged[written_since]
     order(fleet, TWO, "SET", written_since, ledger.acknowledged[written_since])
     assert lost(access, ledger) == []
 

@@ -1,12 +1,12 @@
-"""Keeps the moved keys that clients have created a second time after a failover of the source.
+"""Keeps both values of a key that two primaries hold. Clients go on with one, and the other gets another name.
 
-Redis does not replicate the mark MIGRATING. So the successor of a source takes the keys that have moved already for absent, and
-a write creates such a key anew. The move goes on with that new value, because clients use it. The old one gets another name.
+After a failover, a source can have a key that has moved already: its successor had not received the deletion, or could not be
+told to refuse writes (`source_replicas.py`). `repair` finds such keys outside of moves.
 """
 
 import functools
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import closing
 from itertools import count
 
@@ -39,6 +39,10 @@ class ReplacedKeys:
         self._unchecked: set[int] = set()
         self._kept: list[bytes] = []
 
+    def suspect(self, slots: Iterable[int]) -> None:
+        """Have `keep` examine slots whose source had lost its mark, and has got it back."""
+        self._unchecked.update(slots)
+
     def keep(self, cluster: ClusterSlots, half_moved: Sequence[Move]) -> None:
         """Mark half-moved slots whose source has lost its mark, and copy the keys of the target that the move will replace."""
         marks = set(cluster.open_marks)
@@ -55,11 +59,9 @@ class ReplacedKeys:
     def require_none(self) -> None:
         """Raise Undetermined when a key had two values: only the application can tell which one is right."""
         if self._kept:
-            more = f" and {len(self._kept) - SHOWN_KEYS:,} more" if len(self._kept) > SHOWN_KEYS else ""
             raise Undetermined(
                 f"all slots are in place, but {plural(len(self._kept), 'key')} had two values after the source failed. "
-                f"Clients go on with the source's. The target's is kept in {', '.join(map(_shown, self._kept[:SHOWN_KEYS]))}"
-                f"{more}. Merge what you need, then delete the keys that begin with {PREFIX}"
+                f"Clients go on with the source's. The target's is {describe_kept(self._kept)}"
             )
 
     def _link(self, name: str) -> closing[SlotLink]:
@@ -70,10 +72,22 @@ class ReplacedKeys:
         dump, expires_ms = map(worked, replies[1::2])
         if dump is None or dump == source.raw([("DUMP", key)], database)[0]:
             return
-        name = b"%s{%d}:%d:%s" % (PREFIX.encode(), _tag_of(key_slot(key)), time.time() * 1000, key)
+        name = other_name(key)
         worked(target.raw([("ASKING",), restore_command(name, dump, expires_ms)], database)[1])
         self._kept.append(name)
         self._report(f"{_shown(key)} has two values since the source failed; the target's is kept as {_shown(name)}")
+
+
+def other_name(key: bytes) -> bytes:
+    """A new name in the slot of a key, for its second value."""
+    return b"%s{%d}:%d:%s" % (PREFIX.encode(), _tag_of(key_slot(key)), time.time() * 1000, key)
+
+
+def describe_kept(names: Sequence[bytes]) -> str:
+    """Where second values are, and what to do with them."""
+    shown = ", ".join(map(_shown, names[:SHOWN_KEYS]))
+    more = f" and {len(names) - SHOWN_KEYS:,} more" if len(names) > SHOWN_KEYS else ""
+    return f"kept in {shown}{more}. Merge what you need, then delete the keys that begin with {PREFIX}"
 
 
 def _on_both_sides(source: KeyLink, target: KeyLink, slots: Sequence[int]) -> Iterator[tuple[int, bytes]]:
