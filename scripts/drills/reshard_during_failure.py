@@ -1,4 +1,4 @@
-"""Crash a primary of a cluster while it receives slots, and let the reshard finish after the failover.
+"""Crash a primary of a cluster while it gives slots away, and let the reshard finish after the failover.
 
 usage: python reshard_during_failure.py [STACK]
 """
@@ -25,7 +25,7 @@ with stack.under_load("reshard-during-failure", max_downtime_seconds=60, max_los
             time.sleep(0.02)
         if moving.poll() is not None:
             raise RuntimeError("the reshard ended before the primary could fail")
-        stack.crash("primary of shard 2")
+        stack.crash("primary of shard 1")
         stack.wait_until_healthy()
     if moving.returncode != 0:
         subprocess.run([*reshard, "resume"], check=True)

@@ -1,9 +1,10 @@
-"""Waits until a server has written its files, and lets it write a snapshot."""
+"""Waits until a server has written its files, lets it write a snapshot, and switches its append-only file on or off."""
 
 import threading
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
 
+from topologies.docker.containers.node_containers import DATA, Containers
 from topologies.errors import CheckFailed, ToolkitError, Undetermined
 from topologies.health.observing.data_work import STALL_SECONDS
 from topologies.health.observing.observation import observe_fleet
@@ -12,13 +13,18 @@ from topologies.remedies import Remedy
 from topologies.servers.node_connections import Fleet, Link
 from topologies.servers.replies import info_fields, text
 from topologies.servers.server_connection import Refused
-from topologies.stack.inventory import Access
+from topologies.stack.inventory import Access, Inventory
 from topologies.util.progress import Report
 from topologies.util.waiting import Deadline
 
 POLL_SECONDS = 0.1
 OTHER_CHILD = ("Background save already in progress", "Another child process is active")
 """Refusals of BGSAVE that pass. A save point can come after INFO, which also omits the child of Valkey's slot migration."""
+APPEND_ONLY = "appendonly"
+SET_LOG_ASIDE = (
+    f"cd {DATA} && if [ -e appendonlydir ]; then mkdir -p unused && rm -rf unused/appendonlydir && mv appendonlydir unused/; fi"
+)
+"""What the node's next start would do (topologies/node/data_files.sh). Until then, the old log would date the node's data."""
 
 
 @dataclass(frozen=True)
@@ -87,6 +93,25 @@ def save_snapshot(link: Link) -> bool:
                 raise
         else:
             return await_idle(link).save_ok
+
+
+def switch_log_on(link: Link) -> None:
+    """The server writes the file from its memory; until that has worked, what it noted is still `no`."""
+    await_idle(link)
+    link.ask("CONFIG", "SET", APPEND_ONLY, "yes")
+    if not await_idle(link).rewrite_ok:
+        link.ask("CONFIG", "SET", APPEND_ONLY, "no")
+        raise CheckFailed(f"{link.node.name} could not write its append-only file (is its disk full?); it is off again")
+    link.ask("CONFIG", "REWRITE")
+
+
+def switch_log_off(link: Link, inventory: Inventory) -> None:
+    """First a snapshot, while the file is still written; without snapshots nothing is to be kept."""
+    if inventory.parameters["data"].get("save") and not save_snapshot(link):
+        raise CheckFailed(f"{link.node.name} could not write a snapshot (is its disk full?); its append-only file stays on")
+    link.ask("CONFIG", "SET", APPEND_ONLY, "no")
+    link.ask("CONFIG", "REWRITE")
+    Containers(inventory).run(link.node, SET_LOG_ASIDE)
 
 
 def require_snapshots(fleet: Fleet, names: Collection[str], stack: str, done: str) -> None:

@@ -1,6 +1,6 @@
 # The blank nodes became replicas only at the end of `repair`, so its steps before that were refused with NOREPLICAS.
-# From scenario 294 of seed 11, but with an append-only file: snapshots alone lose keys in mid-move (docs/known-bugs.md).
-settings: {topology: cluster, replicas: 1, lag-limit: on}
+# From scenario 294 of seed 11.
+settings: {topology: cluster, replicas: 1, persistence: rdb, lag-limit: on}
 steps:
 - run grow-shard, then blackout primary at 2
 - wait

@@ -13,11 +13,13 @@ from tests.live.sandboxes import running_stack
 from tests.waiting import wait_until
 from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.network import CLEAN, NetworkHelper, apply_script, drop_rules
-from topologies.errors import CheckFailed, Undetermined, Unreachable
-from topologies.operations.reshard import key_mover, slot_ownership
+from topologies.errors import CheckFailed, Undetermined
+from topologies.operations.converge.converge import converge
+from topologies.operations.reshard import key_mover, move_slots, slot_ownership
 from topologies.operations.reshard.move_slots import carry_out, resume
 from topologies.operations.reshard.proposal import propose
 from topologies.servers.application_client import application_client
+from topologies.servers.server_connection import Refused
 
 SOURCE, SUCCESSOR, TARGET, TARGET_REPLICA, THIRD = "node-1-1", "node-1-2", "node-2-1", "node-2-2", "node-3-1"
 SLOTS = range(1000)
@@ -72,9 +74,36 @@ def test_a_move_goes_on_although_its_source_returns_to_another_shard(stack, monk
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("engine", ["redis-8.0", "redis-8.8"])
-def test_a_moved_key_that_a_client_creates_again_after_the_failover_is_kept_and_named(stack, monkeypatch):
+@pytest.mark.parametrize(("engine", "way_out"), [("redis-8.0", "up"), ("redis-8.8", "resume")])
+def test_no_client_creates_a_moved_key_again_after_the_failover(stack, way_out, monkeypatch):
     """A promoted replica of Redis does not know that its slots are half moved, so it takes their moved keys for absent."""
+    access = stack.access()
+    ledger = fill(access, "key", 5000)
+    cart = next(name for number in range(9999) if key_slot((name := f"cart:{number}").encode()) < 100)
+    ask(access, SOURCE, "RPUSH", cart, "old")
+    fail_source_in_mid_move(stack, access, monkeypatch)
+    for write in (("RPUSH", cart, "new"), ("DEL", cart)):
+        with pytest.raises(Refused, match="NOREPLICAS"):
+            ask(access, SUCCESSOR, *write)
+
+    if way_out == "up":
+        stack.container(SOURCE).start()
+        converge(access)
+    else:
+        resume(access)
+
+    with application_client(access) as client:
+        assert client.rpush(cart, "new") == 2
+    assert ask(access, SUCCESSOR, "SET", "{b}stays", 1)
+    resume(access)
+    assert look(access).owners[SLOTS[-1]] == TARGET
+    assert lost(access, ledger) == []
+    assert not any(node.awaits_marks for node in assert_whole(access).observation.nodes)
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("engine", ["redis-8.8"])
+def test_a_key_that_has_two_values_after_the_failover_is_kept_and_named(stack, monkeypatch):
     access = stack.access()
     ledger = fill(access, "key", 5000)
     cart, same = [name for number in range(9999) if key_slot((name := f"cart}}{number}").encode()) < 100][:2]
@@ -82,6 +111,7 @@ def test_a_moved_key_that_a_client_creates_again_after_the_failover_is_kept_and_
     ask(access, SOURCE, "EXPIRE", cart, 3600)
     ask(access, SOURCE, "SET", same, "value")
     fail_source_in_mid_move(stack, access, monkeypatch)
+    ask(access, SUCCESSOR, "CONFIG", "SET", "min-replicas-to-write", 0)  # as if it had been away when the move began
     assert ask(access, SUCCESSOR, "RPUSH", cart, "new") == 1
     ask(access, SUCCESSOR, "SET", same, "value")
 
@@ -117,7 +147,8 @@ def test_slots_that_a_target_claims_as_it_dies_go_to_its_successor(stack, monkey
             network.run(CLEAN)
 
     monkeypatch.setattr(slot_ownership, "_claim", claim_and_die)
-    with pytest.raises(CheckFailed, match=f"{TARGET}, in the shard of {TARGET_REPLICA}, does not answer"):
+    with monkeypatch.context() as patch, pytest.raises(CheckFailed, match=f"{TARGET}, in the shard of {TARGET_REPLICA}"):
+        patch.setattr(move_slots, "SYNC_SECONDS", 1)
         carry_out(access, propose(access, placement=dict.fromkeys(SLOTS[:200], TARGET), method="keys"))
 
     stack.container(TARGET).start()
@@ -128,24 +159,29 @@ def test_slots_that_a_target_claims_as_it_dies_go_to_its_successor(stack, monkey
 
 
 @pytest.mark.full
-@pytest.mark.parametrize(("engine", "way_out"), [("valkey-9.1", "kill"), ("valkey-8.1", "unpause")])
-def test_a_frozen_target_never_takes_slots_from_its_successor(stack, way_out, monkeypatch):
+@pytest.mark.parametrize(
+    ("engine", "fault", "cure"), [("valkey-9.1", "kill", "start"), ("valkey-8.1", "pause", "unpause")], ids=["crashed", "frozen"]
+)
+def test_a_failed_target_never_takes_slots_from_its_successor(stack, fault, cure, monkeypatch):
     """Valkey takes the slots that it was importing when it hears that their source has given them up, and raises its epoch."""
     access = stack.access()
     ledger = fill(access, "key", 5000)
     stop_in_mid_move(access, monkeypatch)
     target = stack.container(TARGET)
     ask(access, TARGET, "CLUSTER", "SAVECONFIG")
-    target.pause()
+    getattr(target, fault)()
     wait_until("a failover", lambda: "" if serves(access, TARGET_REPLICA) else "none yet", 30)
-    with pytest.raises(Unreachable, match=f"Bring it back, or kill its container {target.name}"):
+    with monkeypatch.context() as patch, pytest.raises(CheckFailed, match=f"{TARGET}, which was importing slots"):
+        patch.setattr(move_slots, "SYNC_SECONDS", 1)
         resume(access)
+    assert look(access).owners[0] == SOURCE
+    assert lost(access, ledger) == []
 
-    getattr(target, way_out)()
-    if way_out == "kill":
-        with pytest.raises(CheckFailed, match="would have only one copy"):
-            resume(access)
-        target.start()
+    with closing(NetworkHelper(StackContainers(access.inventory), access.inventory.node(TARGET_REPLICA))) as network:
+        network.run(apply_script(drop_rules([access.inventory.node(TARGET).address], "both")))
+        getattr(target, cure)()
+        wait_until("its return", lambda: "" if TARGET in look(access).views else "it is silent", 60)
+        network.run(CLEAN)
     resume(access)
     stack.wait_healthy(access, 60)
     assert {assert_whole(access).owners[slot] for slot in SLOTS[::100]} == {TARGET_REPLICA}

@@ -55,6 +55,8 @@ AUTOMATIC_REWRITE = "auto-aof-rewrite-percentage"
 MIN_REPLICAS, NOBODY_HAS = "min-replicas-to-write", 1_000_000
 """A primary requires this many replicas, and so refuses writes, until it is confirmed: after a restart
 (topologies/node/confirm.sh), and during a switchover of a plain replication."""
+AWAITING_MARKS = NOBODY_HAS - 1
+"""The same for the successor of a source, until it knows which slots are half moved (operations/reshard/source_replicas.py)."""
 
 STANDBY_LAG_SECONDS = 10
 """Maximum lag of a healthy standby behind the other site."""
@@ -135,6 +137,7 @@ class NodeState:
     `was_dropped`: the connection was accepted, and then ended. `timed_out`: it did not answer in time. `refuses_login`: a
     `foreign` server that rejects the stack's password, so it may also be the node itself, with changed users.
     `missing_keys`: how many keys of its primary a replica lacks at least, by the mark in its `title` or by `with_missing_keys`.
+    `awaits_marks`: see AWAITING_MARKS.
     """
 
     name: str
@@ -156,6 +159,7 @@ class NodeState:
     refuses_login: bool = False
     title: str = ""
     missing_keys: int = 0
+    awaits_marks: bool = False
 
     @property
     def reachable(self) -> bool:
@@ -373,6 +377,7 @@ def _ask_node(link: Link, inventory: Inventory) -> NodeState:
     return NodeState(
         link.node.name,
         unconfirmed=unconfirmed,
+        awaits_marks=str(parameters.get(MIN_REPLICAS, "")) == str(AWAITING_MARKS),
         unpromotable=parameters.get(PRIORITY) == "0",
         closed_for=closed_for(title),
         forgets_at_stop=not server.persistence.aof_enabled and parameters.get("save") == "",

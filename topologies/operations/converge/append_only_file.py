@@ -8,19 +8,12 @@ node with the value noted there (docs/decisions/changes.md).
 
 import time
 
-from topologies.docker.containers.node_containers import DATA, Containers
 from topologies.errors import CheckFailed
 from topologies.health.observing.parameters import live_values
-from topologies.operations.saving import await_idle, await_rewritten, save_snapshot
+from topologies.operations.saving import APPEND_ONLY, await_rewritten, switch_log_off, switch_log_on
 from topologies.servers.node_connections import Fleet, Link
 from topologies.stack.inventory import Inventory
 from topologies.util.progress import Report
-
-APPEND_ONLY = "appendonly"
-SET_LOG_ASIDE = (
-    f"cd {DATA} && if [ -e appendonlydir ]; then mkdir -p unused && rm -rf unused/appendonlydir && mv appendonlydir unused/; fi"
-)
-"""What the node's next start would do (topologies/node/data_files.sh). Until then, the old log would date the node's data."""
 
 
 def switch_append_only(fleet: Fleet, inventory: Inventory, report: Report) -> list[str]:
@@ -39,9 +32,10 @@ def switch_append_only(fleet: Fleet, inventory: Inventory, report: Report) -> li
             _finish_switch(link, declared)
             continue
         began = time.monotonic()
-        (_switch_on if declared == "yes" else _switch_off)(link, bool(inventory.parameters["data"].get("save")))
-        if declared == "no":
-            Containers(inventory).run(node, SET_LOG_ASIDE)
+        if declared == "yes":
+            switch_log_on(link)
+        else:
+            switch_log_off(link, inventory)
         lines.append(f"{APPEND_ONLY} {declared} on {node.name}, its data written anew in {time.monotonic() - began:.1f} s")
         report(lines[-1])
     return lines
@@ -53,22 +47,4 @@ def _finish_switch(link: Link, declared: str) -> None:
         link.ask("BGREWRITEAOF")
         if not await_rewritten(link).rewrite_ok:
             raise CheckFailed(f"{link.node.name} cannot rewrite its append-only file (is its disk full?)")
-    link.ask("CONFIG", "REWRITE")
-
-
-def _switch_on(link: Link, _keeps_snapshots: bool) -> None:
-    """The server writes the file from its memory; until that has worked, what it noted is still `no`."""
-    await_idle(link)
-    link.ask("CONFIG", "SET", APPEND_ONLY, "yes")
-    if not await_idle(link).rewrite_ok:
-        link.ask("CONFIG", "SET", APPEND_ONLY, "no")
-        raise CheckFailed(f"{link.node.name} could not write its append-only file (is its disk full?); it is off again")
-    link.ask("CONFIG", "REWRITE")
-
-
-def _switch_off(link: Link, keeps_snapshots: bool) -> None:
-    """First a snapshot, while the file is still written; without snapshots nothing is to be kept."""
-    if keeps_snapshots and not save_snapshot(link):
-        raise CheckFailed(f"{link.node.name} could not write a snapshot (is its disk full?); its append-only file stays on")
-    link.ask("CONFIG", "SET", APPEND_ONLY, "no")
     link.ask("CONFIG", "REWRITE")

@@ -10,8 +10,10 @@ from dataclasses import dataclass
 from topologies.errors import CheckFailed, ToolkitError
 from topologies.health.observing.observation import Observation
 from topologies.health.observing.parameters import differing, expected_parameters, live_values, shown
-from topologies.operations.converge.append_only_file import APPEND_ONLY, switch_append_only
+from topologies.operations.converge.append_only_file import switch_append_only
 from topologies.operations.converge.restart import restart_in_place
+from topologies.operations.reshard.move_slots import finish_open_slots
+from topologies.operations.saving import APPEND_ONLY
 from topologies.remedies import Message, advised
 from topologies.servers.capacity import TOLERANCE, consent_to_evict
 from topologies.servers.node_connections import Fleet, Link
@@ -51,6 +53,9 @@ def settle_parameters(access: Access, fleet: Fleet, observation: Observation, re
     problem = memory_problem(observation, inventory) or databases_problem(observation, inventory)
     if problem:
         raise CheckFailed(problem)
+    if any(node.awaits_marks for node in observation.nodes):  # the declared parameters would end that guard too early
+        report("a move of slots has stopped; its half-moved slots are finished first")
+        finish_open_slots(access, report)
     lines = []
 
     def apply(only: str | None = None) -> dict[str, Applied]:

@@ -2,15 +2,12 @@
 
 from collections.abc import Collection, Iterable
 
-from topologies.docker.containers.node_containers import Containers
 from topologies.errors import Unreachable
 from topologies.health.observing.slots import ClusterSlots
 from topologies.operations.reshard.journal import JournalEntry
 from topologies.operations.reshard.slot_plan import Move
-from topologies.remedies import Remedy
 from topologies.servers.node_connections import Fleet
 from topologies.servers.replies import text
-from topologies.stack.inventory import Inventory
 from topologies.util.waiting import Deadline
 
 BUMPS = 2
@@ -65,31 +62,17 @@ def stranded_slots(cluster: ClusterSlots, moves: Iterable[Move]) -> dict[str, li
     return {name: slots for name, slots in stranded.items() if slots and cluster.views[name].slots}
 
 
-def require_no_hidden_importer(cluster: ClusterSlots, half_moved: Iterable[Move]) -> None:
-    """Raise Unreachable while a former target of these moves may be frozen or cut off.
+def hidden_importers(cluster: ClusterSlots, half_moved: Iterable[Move]) -> list[str]:
+    """The former targets of these moves that do not answer, and would take the slots back if the moves were finished. Pure.
 
     A primary of Valkey takes the slots that it imports when it hears that their source has given them up. Its successor then
-    deletes their keys. A server that has ended is harmless, because it starts as a replica (topologies/node/open_imports.sh).
+    deletes their keys. One that has crashed still has those marks in its files, and may not reach its successor when it starts.
+    While the source owns the slots, it returns as a replica like any other.
     """
-    inventory = cluster.inventory
-    if inventory.engine.name != "valkey":
-        return
+    if cluster.inventory.engine.name != "valkey":
+        return []
     targets = {move.target for move in half_moved}
-    for node in inventory.data_nodes:
-        if node.name in targets and not cluster.observation.of(node.name).reachable and _may_run(inventory, node.name):
-            raise Unreachable(
-                f"{node.name} was importing slots, and does not answer. If it is frozen or cut off, it would take them back "
-                f"without their keys. Bring it back, or kill its container {node.container}",
-                Remedy.STATUS(inventory.stack, when="if its host is lost"),
-            )
-
-
-def _may_run(inventory: Inventory, name: str) -> bool:
-    try:
-        found = Containers(inventory).inspect(inventory.node(name))
-    except Unreachable:  # its host may only be cut off
-        return True
-    return found is not None and bool(found["State"]["Running"])
+    return [node.name for node in cluster.inventory.data_nodes if node.name in targets and node.name not in cluster.views]
 
 
 def raise_epoch(fleet: Fleet, successor: str, other: str) -> None:

@@ -14,13 +14,13 @@ from topologies.health.diagnosing.problem_types import shorten
 from topologies.health.observing.observation import observe_fleet
 from topologies.health.observing.parameters import REQUEST_LIMITS
 from topologies.health.observing.slots import ClusterSlots, cluster_slots, require_all_slots
-from topologies.operations.reshard import atomic_migration, large_keys
+from topologies.operations.reshard import atomic_migration, large_keys, source_replicas
 from topologies.operations.reshard.arrivals import Arrivals, Count
 from topologies.operations.reshard.conflicting_owners import (
+    hidden_importers,
     moved_by_others,
     outdated_marks,
     raise_epoch,
-    require_no_hidden_importer,
     stranded_slots,
 )
 from topologies.operations.reshard.cost import arriving_bytes
@@ -35,7 +35,7 @@ from topologies.operations.reshard.readiness import refusing_targets, require_me
 from topologies.operations.reshard.replaced_keys import ReplacedKeys
 from topologies.operations.reshard.slot_contents import find_large_keys
 from topologies.operations.reshard.slot_plan import Move, moves_to, total
-from topologies.operations.reshard.snapshots import has_only_snapshots, save_snapshots
+from topologies.operations.reshard.snapshots import has_only_snapshots, save_snapshots, start_logs
 from topologies.operations.reshard.target_replicas import (
     BRIEF_SECONDS,
     SYNC_SECONDS,
@@ -54,7 +54,7 @@ from topologies.servers.slot_keys import LargeKey, Size
 from topologies.stack.inventory import Access
 from topologies.util.plural import plural
 from topologies.util.progress import Report
-from topologies.util.waiting import Deadline
+from topologies.util.waiting import Deadline, wait_until
 
 Watch = Callable[[Progress], None]
 
@@ -125,6 +125,14 @@ def abort(
         return run.move(entry, entry.origin if entry and back else {})
 
 
+def finish_open_slots(access: Access, report: Report) -> None:
+    """Finish the half-moved slots of a move that has stopped, and end its guards. The rest of its plan waits for `resume`."""
+    with _running(access, None, report, lambda _: None) as run:
+        entry = run.lock(run.settle(), wait=True)
+        run.keeps_plan = entry is not None and bool(entry.placement)
+        run.move(entry, {})
+
+
 class _Run:
     """One process that moves slots of one stack and holds the lock for it."""
 
@@ -133,6 +141,7 @@ class _Run:
         self.journal = journal
         self.has_lock = False
         self.is_finished = False
+        self.keeps_plan = False
         self.in_flight: list[InFlight] = []
         self.followed: dict[str, str] = {}
         self._access = access
@@ -274,11 +283,25 @@ class _Run:
             del self.in_flight[0]
 
     def _require_ready_targets(self, cluster: ClusterSlots, half_moved: Sequence[Move], moves: Sequence[Move]) -> None:
-        require_no_hidden_importer(cluster, self.journal.half_moved)
         if refusals := refusing_targets(self.fleet, (*half_moved, *moves), self._access.inventory.stack):
             raise Unreachable(joined("; ", refusals))
+        self._await_hidden_importers(cluster)
         if not half_moved:  # those are finished also without replicas, so that clients are served
             self.require_copies(cluster, {move.target for move in moves})
+        if has_only_snapshots(cluster.inventory):
+            start_logs(self._access, cluster, {move.target for move in (*half_moved, *moves)}, self._keep_lock)
+
+    def _await_hidden_importers(self, cluster: ClusterSlots) -> None:
+        """Raises CheckFailed if one stays away, and Unreachable for another round when it is back."""
+        if not (names := ", ".join(hidden_importers(cluster, self.journal.half_moved))):
+            return
+        wait_until(
+            f"{names}, which was importing slots and would take them back without their keys",
+            lambda: "it does not answer" if hidden_importers(self._observe_with_lock(), self.journal.half_moved) else "",
+            SYNC_SECONDS,
+            remedy=Remedy.UP(cluster.inventory.stack, when="to bring it back"),
+        )
+        raise Unreachable(f"{names} is back")
 
     def settle(self) -> ClusterSlots:
         """Wait until every slot is served by one primary and all primaries serve clients, for example during a failover."""
@@ -295,12 +318,33 @@ class _Run:
                     raise Unreachable(f"{', '.join(waiting)} do not serve clients: cluster_state:fail")
                 if waiting := [name for name in found.primaries if found.observation.of(name).unconfirmed]:
                     raise Unreachable(f"{', '.join(waiting)} came back and take no writes yet")
-                return found
+                if not self._mark_successors(found):
+                    return found
             except (Unreachable, CheckFailed) as error:
                 if not deadline.pause(error):
                     raise
             if self.has_lock:
                 self._keep_lock()
+
+    def _mark_successors(self, cluster: ClusterSlots) -> bool:
+        """Tell promoted replicas of sources which slots are half moved; returns whether there were any.
+
+        This needs no lock, which such a primary might refuse to write.
+        """
+        successors = [name for name in source_replicas.held_nodes(cluster) if name in cluster.primaries]
+        if not successors:
+            return False
+        require_all_slots(cluster)
+        self.journal.start_at(cluster.observation)
+        noted = (*self.journal.read().half_moved, *self.journal.half_moved)
+        target_of = {slot: move.target for move in noted for slot in move.slots}
+        target_of |= self._unmarked
+        target_of |= {found.slot: found.target for found in cluster.half_moved}
+        for name in successors:
+            slots = source_replicas.mark_and_release(self.fleet, cluster, name, target_of)
+            self._replaced.suspect(slots)
+            self._report(f"{name} has replaced a source, and takes writes now that it knows of {plural(len(slots), 'open slot')}")
+        return True
 
     def _remove_outdated_marks(self, cluster: ClusterSlots) -> None:
         """Remove IMPORTING marks that name a source which was replaced; the slots stay half moved, and are marked again later.
@@ -369,7 +413,7 @@ class _Run:
         """Those marks stay, so the servers that have them cannot migrate whole slots."""
         return any(slot in self._moved_by_others for _, slot in cluster.open_marks)
 
-    # Guards for the time of the move: `target_replicas.py` and `msetex.py`
+    # Guards for the time of the move: `target_replicas.py`, `source_replicas.py` and `msetex.py`
 
     def require_copies(self, cluster: ClusterSlots, targets: Collection[str]) -> None:
         """Wait until the replicas of the targets are in sync. Raises CheckFailed if one is not."""
@@ -391,11 +435,15 @@ class _Run:
         if all(key.dump is not None for flight in self.in_flight for key in flight.keys):
             self._bar.lift_where_target_failed(cluster, self._migrating)
 
-    def _lift_bar_of_hung_target(self, mover: KeyMover) -> None:
-        """The threads wait for a target that hangs much longer than its failover should. The next round bars replicas again."""
+    def _help_successors(self, mover: KeyMover) -> None:
+        """The threads wait for a node that hangs much longer than its failover should. The next round has new guards."""
+        cluster = self.observe()
         self._bar.keep(mover.absent_replicas.copy())
-        if not mover.has_sent_uncopied and self._bar.lift_where_target_failed(self.observe()):
+        if not mover.has_sent_uncopied and self._bar.lift_where_target_failed(cluster):
             mover.end_soon()
+        with suppress(Unreachable, CheckFailed):  # the failover has not ended yet
+            if self._mark_successors(cluster):
+                mover.end_soon()
 
     def _guard_msetex(self, cluster: ClusterSlots, entry: JournalEntry, atomic: Collection[Move]) -> JournalEntry:
         def record(denials: Collection[Denial]) -> None:
@@ -415,6 +463,8 @@ class _Run:
         No migration may be running.
         """
         self._msetex.allow()
+        if not self._has_open_slots(cluster):
+            source_replicas.release_all(self.fleet, cluster)
         followed = cluster.followed_now()
         targets = {followed[name] for name in barred_nodes(cluster) if name in followed}
         for name in self._targets:
@@ -423,6 +473,12 @@ class _Run:
         lacking = await_in_sync(cluster, targets, self._observe_with_lock, seconds, self._report)
         self._bar.lift(cluster, lacking)
         return lacking
+
+    def _has_open_slots(self, cluster: ClusterSlots) -> bool:
+        """Whether slots of this move are half moved. The journal also knows those whose marks a failover has taken."""
+        return bool(self._unmarked) or any(
+            cluster.owners.get(slot) != move.target for move in self.journal.half_moved for slot in move.slots
+        )
 
     def _await_copies(self, cluster: ClusterSlots, has_plan: bool) -> None:
         """A plan has not ended while a replica lacks its keys. A run that only finishes half-moved slots must be able to end."""
@@ -503,6 +559,7 @@ class _Run:
         # A plan for whole slots can fall back to this, which carries no index.
         if not half_moved and (problems := index_problems(self._access, moves, "keys")):
             raise CheckFailed(problems[0], Remedy.RESUME_RESHARD(cluster.inventory.stack, when="once they are dropped"))
+        source_replicas.hold_replicas(self.fleet, cluster, {move.source for move in moves})
         mover = KeyMover(self._access, cluster, self.journal, progress, self._limits, self._report, node_timeout)
         self._moving_by_keys = moves
         threads = mover.start(moves, sizes, half_moved)
@@ -517,7 +574,7 @@ class _Run:
                     moved = progress.keys
                     deadline.restart()
                 elif not deadline.left:
-                    self._lift_bar_of_hung_target(mover)
+                    self._help_successors(mover)
                     deadline.restart()
         finally:
             mover.end()
@@ -634,7 +691,7 @@ def _running(access: Access, limits: Limits | None, report: Report, watch: Watch
                     report(f"the guards of the move stay until it is resumed or aborted: {error!s}")
             if run.has_lock:
                 try:
-                    run.journal.unlock(delete=run.is_finished)
+                    run.journal.unlock(delete=run.is_finished and not run.keeps_plan)
                 except ToolkitError as error:
                     report(f"the lock could not be given back: {error!s}")
         run.save_moved_keys()  # without the lock, which is a key and would be in the snapshot

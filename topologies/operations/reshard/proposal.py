@@ -17,7 +17,7 @@ from topologies.operations.reshard.module_state import index_problems, method_be
 from topologies.operations.reshard.readiness import read_headroom
 from topologies.operations.reshard.slot_contents import find_large_keys, slot_sizes
 from topologies.operations.reshard.slot_plan import Measure, Move, moves_to, plan_moves, total
-from topologies.operations.reshard.snapshots import has_only_snapshots, power_cut_warning
+from topologies.operations.reshard.snapshots import LOG_NOTE, has_only_snapshots
 from topologies.operations.reshard.throttle import Limits
 from topologies.remedies import Message, Remedy, advised
 from topologies.servers.node_connections import Fleet
@@ -153,7 +153,7 @@ def propose(
     to_restart = would_lose_rules(access, moves)
     notes = unchecked_modules(access, moves)
     if moves and has_only_snapshots(inventory):
-        notes.append(power_cut_warning(inventory.stack))
+        notes.append(LOG_NOTE)
     return Proposal(
         goal=goal,
         method=chosen,

@@ -14,7 +14,7 @@ from topologies.errors import CheckFailed
 from topologies.health.observing.observation import NodeState, Observation
 from topologies.health.observing.parameters import differing, same
 from topologies.operations.converge import data_files
-from topologies.operations.converge.append_only_file import SET_LOG_ASIDE, switch_append_only
+from topologies.operations.converge.append_only_file import switch_append_only
 from topologies.operations.converge.data_files import save_changes
 from topologies.operations.converge.parameters import (
     Applied,
@@ -25,7 +25,7 @@ from topologies.operations.converge.parameters import (
     settle_parameters,
 )
 from topologies.operations.converge.restart_order import data_loss
-from topologies.operations.saving import files
+from topologies.operations.saving import SET_LOG_ASIDE, files
 
 INVENTORY = inventory_of("replication", parameters={"tcp-backlog": 600, "hz": 20})
 DECLARED = INVENTORY.parameters["data"]

@@ -2,14 +2,11 @@
 
 from dataclasses import replace
 
-import pytest
-
 from tests.unit.cluster_views import formed, refresh, seen
-from topologies.errors import Unreachable
 from topologies.operations.reshard.conflicting_owners import (
+    hidden_importers,
     moved_by_others,
     outdated_marks,
-    require_no_hidden_importer,
     stranded_slots,
 )
 from topologies.operations.reshard.journal import JournalEntry
@@ -62,14 +59,13 @@ def test_slots_are_stranded_only_when_their_source_has_given_them_up_and_their_t
     assert stranded() == {}, "a silent source may still own them"
 
 
-def test_a_silent_target_of_valkey_stops_a_move_if_its_docker_host_does_not_answer_either():
+def test_a_silent_target_of_valkey_stops_a_move():
     cluster = formed()
     cluster.members["node-2-1"].up = False
     on_redis = seen(cluster)
     engine = on_redis.inventory.engine.model_copy(update={"name": "valkey"})
     on_valkey = replace(on_redis, inventory=on_redis.inventory.model_copy(update={"engine": engine}))
 
-    require_no_hidden_importer(on_redis, [Move("node-1-1", "node-2-1", (0,))])
-    require_no_hidden_importer(on_valkey, [Move("node-1-1", "node-3-1", (0,))])
-    with pytest.raises(Unreachable, match="node-2-1 was importing slots"):
-        require_no_hidden_importer(on_valkey, [Move("node-1-1", "node-2-1", (0,))])
+    assert hidden_importers(on_redis, [Move("node-1-1", "node-2-1", (0,))]) == []
+    assert hidden_importers(on_valkey, [Move("node-1-1", "node-3-1", (0,))]) == []
+    assert hidden_importers(on_valkey, [Move("node-1-1", "node-2-1", (0,))]) == ["node-2-1"]
