@@ -15,7 +15,7 @@ from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.network import CLEAN, NetworkHelper, apply_script, drop_rules
 from topologies.errors import CheckFailed, Undetermined
 from topologies.operations.converge.converge import converge
-from topologies.operations.reshard import key_mover, move_slots, slot_ownership
+from topologies.operations.reshard import guards, key_mover, slot_ownership
 from topologies.operations.reshard.move_slots import carry_out, resume
 from topologies.operations.reshard.proposal import propose
 from topologies.servers.application_client import application_client
@@ -148,7 +148,7 @@ def test_slots_that_a_target_claims_as_it_dies_go_to_its_successor(stack, monkey
 
     monkeypatch.setattr(slot_ownership, "_claim", claim_and_die)
     with monkeypatch.context() as patch, pytest.raises(CheckFailed, match=f"{TARGET}, in the shard of {TARGET_REPLICA}"):
-        patch.setattr(move_slots, "SYNC_SECONDS", 1)
+        patch.setattr(guards, "SYNC_SECONDS", 1)
         carry_out(access, propose(access, placement=dict.fromkeys(SLOTS[:200], TARGET), method="keys"))
 
     stack.container(TARGET).start()
@@ -172,7 +172,7 @@ def test_a_failed_target_never_takes_slots_from_its_successor(stack, fault, cure
     getattr(target, fault)()
     wait_until("a failover", lambda: "" if serves(access, TARGET_REPLICA) else "none yet", 30)
     with monkeypatch.context() as patch, pytest.raises(CheckFailed, match=f"{TARGET}, which was importing slots"):
-        patch.setattr(move_slots, "SYNC_SECONDS", 1)
+        patch.setattr(guards, "SYNC_SECONDS", 1)
         resume(access)
     assert look(access).owners[0] == SOURCE
     assert lost(access, ledger) == []

@@ -12,7 +12,7 @@ from tests.waiting import wait_until
 from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.network import CLEAN, NetworkHelper, apply_script, drop_rules
 from topologies.errors import CheckFailed, ExitCode
-from topologies.operations.reshard import atomic_migration, key_mover, move_slots
+from topologies.operations.reshard import atomic_migration, guards, key_mover
 from topologies.operations.reshard.move_slots import carry_out, resume
 from topologies.operations.reshard.proposal import propose
 
@@ -51,7 +51,7 @@ def test_a_replica_that_stalls_in_mid_move_is_not_promoted(start, monkeypatch, m
     ledger = fill(access, "old", 5000)
     wait_until_durable(access)
     inventory, original = access.inventory, getattr(module, step)
-    monkeypatch.setattr(move_slots, "SYNC_SECONDS", 3)
+    monkeypatch.setattr(guards, "SYNC_SECONDS", 3)
 
     with closing(NetworkHelper(StackContainers(inventory), inventory.node(REPLICA))) as network:
 

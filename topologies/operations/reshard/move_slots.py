@@ -14,37 +14,28 @@ from topologies.health.diagnosing.problem_types import shorten
 from topologies.health.observing.observation import observe_fleet
 from topologies.health.observing.parameters import REQUEST_LIMITS
 from topologies.health.observing.slots import ClusterSlots, cluster_slots, require_all_slots
-from topologies.operations.reshard import atomic_migration, large_keys, source_replicas
+from topologies.operations.reshard import atomic_migration, large_keys
 from topologies.operations.reshard.arrivals import Arrivals, Count
 from topologies.operations.reshard.conflicting_owners import (
-    hidden_importers,
     moved_by_others,
     outdated_marks,
     raise_epoch,
     stranded_slots,
 )
 from topologies.operations.reshard.cost import arriving_bytes
+from topologies.operations.reshard.guards import Guards
 from topologies.operations.reshard.journal import Journal, JournalEntry, timestamp
 from topologies.operations.reshard.key_mover import KeyMover, Progress
 from topologies.operations.reshard.keys_in_flight import InFlight, deliver, describe_missing
 from topologies.operations.reshard.method import Method, choose_method, method_for, supported_method
 from topologies.operations.reshard.module_state import index_carriers, index_problems, method_beside_indexes
-from topologies.operations.reshard.msetex import Denial, MsetexGuard, MsetexWasSent
+from topologies.operations.reshard.msetex import MsetexWasSent
 from topologies.operations.reshard.proposal import Proposal
 from topologies.operations.reshard.readiness import refusing_targets, require_memory
 from topologies.operations.reshard.replaced_keys import ReplacedKeys
 from topologies.operations.reshard.slot_contents import find_large_keys
 from topologies.operations.reshard.slot_plan import Move, moves_to, total
 from topologies.operations.reshard.snapshots import has_only_snapshots, save_snapshots, start_logs
-from topologies.operations.reshard.target_replicas import (
-    BRIEF_SECONDS,
-    SYNC_SECONDS,
-    ElectionBar,
-    await_in_sync,
-    barred_nodes,
-    one_copy_refusal,
-    one_copy_risk,
-)
 from topologies.operations.reshard.throttle import Limits
 from topologies.remedies import Message, Remedy, advised, joined
 from topologies.servers.hidden_keys import await_trim
@@ -54,7 +45,7 @@ from topologies.servers.slot_keys import LargeKey, Size
 from topologies.stack.inventory import Access
 from topologies.util.plural import plural
 from topologies.util.progress import Report
-from topologies.util.waiting import Deadline, wait_until
+from topologies.util.waiting import Deadline
 
 Watch = Callable[[Progress], None]
 
@@ -90,7 +81,7 @@ def carry_out(
     origin = {slot: proposal.owners[slot] for slot in placement}
     with _running(access, limits, report, watch) as run:
         cluster = run.settle()
-        run.require_copies(cluster, {cluster.current_primary_for(move.target) for move in proposal.moves})
+        run.guards.require_copies(cluster, {cluster.current_primary_for(move.target) for move in proposal.moves})
         other = run.lock(cluster, wait=False)
         if other is not None:
             raise CheckFailed(f"another move began in between, by {other.by}")
@@ -144,6 +135,7 @@ class _Run:
         self.keeps_plan = False
         self.in_flight: list[InFlight] = []
         self.followed: dict[str, str] = {}
+        self.guards = Guards(fleet, journal, self._observe_with_lock, report)
         self._access = access
         self._limits = limits
         self._report = report
@@ -155,9 +147,6 @@ class _Run:
         self._moving_by_keys: Sequence[Move] = ()
         self._arrivals = Arrivals(access)
         self._replaced = ReplacedKeys(access, report)
-        self._bar = ElectionBar(fleet, report)
-        self._msetex = MsetexGuard(fleet, report)
-        self._targets: set[str] = set()
 
     def observe(self) -> ClusterSlots:
         """The cluster now; remembers whom replicas followed, to find the successor of a primary that dies.
@@ -177,7 +166,7 @@ class _Run:
         self.has_lock = True
         if state.entry:
             self.followed = {**state.entry.followed, **self.followed}
-            self._msetex.temporary.update(state.entry.denials)
+            self.guards.msetex.temporary.update(state.entry.denials)
         return state.entry
 
     def move(self, entry: JournalEntry | None, placement: Mapping[int, str], proposal: Proposal | None = None) -> MoveResult:
@@ -203,7 +192,7 @@ class _Run:
                 self._count_migrated(sizes, progress, set(remaining))
                 progress.total_slots = progress.slots + len(remaining)
                 if not remaining:
-                    self._await_copies(cluster, has_plan=bool(placement))
+                    self.guards.finish(cluster, has_plan=bool(placement))
                     count = self._arrivals.count(cluster, sizes)
                     break
                 self._replaced.keep(cluster, half_moved)
@@ -214,7 +203,7 @@ class _Run:
                     large = find_large_keys(self._access, cluster, remaining) if large is None else large
                     now = half_moved or _without(moves, {key.slot for key in large}) or moves
                     entry, node_timeout = self._allow_large_keys(cluster, entry, now, large)
-                    entry = self._guard_msetex(cluster, entry, ())
+                    entry = self.guards.before_move_by_keys(cluster, entry, now)
                     self._move_by_keys(cluster, now, sizes, progress, bool(half_moved), node_timeout)
                 else:
                     entry = self._guard_imports(cluster, entry, method, moves)
@@ -239,7 +228,7 @@ class _Run:
         """After a stop, end the guards that are no longer needed. The others stay until the move is resumed or aborted."""
         self.journal.require_lock()
         self.end_migrations()
-        self._end_guards(self.observe(), BRIEF_SECONDS)
+        self.guards.end(self.observe())
 
     def end_migrations(self) -> None:
         """Cancel the atomic migrations that can be cancelled safely, and wait for the others."""
@@ -285,23 +274,11 @@ class _Run:
     def _require_ready_targets(self, cluster: ClusterSlots, half_moved: Sequence[Move], moves: Sequence[Move]) -> None:
         if refusals := refusing_targets(self.fleet, (*half_moved, *moves), self._access.inventory.stack):
             raise Unreachable(joined("; ", refusals))
-        self._await_hidden_importers(cluster)
+        self.guards.await_hidden_importers(cluster)
         if not half_moved:  # those are finished also without replicas, so that clients are served
-            self.require_copies(cluster, {move.target for move in moves})
+            self.guards.require_copies(cluster, {move.target for move in moves})
         if has_only_snapshots(cluster.inventory):
             start_logs(self._access, cluster, {move.target for move in (*half_moved, *moves)}, self._keep_lock)
-
-    def _await_hidden_importers(self, cluster: ClusterSlots) -> None:
-        """Raises CheckFailed if one stays away, and Unreachable for another round when it is back."""
-        if not (names := ", ".join(hidden_importers(cluster, self.journal.half_moved))):
-            return
-        wait_until(
-            f"{names}, which was importing slots and would take them back without their keys",
-            lambda: "it does not answer" if hidden_importers(self._observe_with_lock(), self.journal.half_moved) else "",
-            SYNC_SECONDS,
-            remedy=Remedy.UP(cluster.inventory.stack, when="to bring it back"),
-        )
-        raise Unreachable(f"{names} is back")
 
     def settle(self) -> ClusterSlots:
         """Wait until every slot is served by one primary and all primaries serve clients, for example during a failover."""
@@ -325,26 +302,6 @@ class _Run:
                     raise
             if self.has_lock:
                 self._keep_lock()
-
-    def _mark_successors(self, cluster: ClusterSlots) -> bool:
-        """Tell promoted replicas of sources which slots are half moved; returns whether there were any.
-
-        This needs no lock, which such a primary might refuse to write.
-        """
-        successors = [name for name in source_replicas.held_nodes(cluster) if name in cluster.primaries]
-        if not successors:
-            return False
-        require_all_slots(cluster)
-        self.journal.start_at(cluster.observation)
-        noted = (*self.journal.read().half_moved, *self.journal.half_moved)
-        target_of = {slot: move.target for move in noted for slot in move.slots}
-        target_of |= self._unmarked
-        target_of |= {found.slot: found.target for found in cluster.half_moved}
-        for name in successors:
-            slots = source_replicas.mark_and_release(self.fleet, cluster, name, target_of)
-            self._replaced.suspect(slots)
-            self._report(f"{name} has replaced a source, and takes writes now that it knows of {plural(len(slots), 'open slot')}")
-        return True
 
     def _remove_outdated_marks(self, cluster: ClusterSlots) -> None:
         """Remove IMPORTING marks that name a source which was replaced; the slots stay half moved, and are marked again later.
@@ -413,12 +370,7 @@ class _Run:
         """Those marks stay, so the servers that have them cannot migrate whole slots."""
         return any(slot in self._moved_by_others for _, slot in cluster.open_marks)
 
-    # Guards for the time of the move: `target_replicas.py`, `source_replicas.py` and `msetex.py`
-
-    def require_copies(self, cluster: ClusterSlots, targets: Collection[str]) -> None:
-        """Wait until the replicas of the targets are in sync. Raises CheckFailed if one is not."""
-        if lacking := await_in_sync(cluster, targets, self._observe_with_lock, SYNC_SECONDS, self._report):
-            raise CheckFailed(one_copy_refusal(lacking, self._access.inventory.stack))
+    # What the guards need to know of this run
 
     def _observe_with_lock(self) -> ClusterSlots:
         self._keep_lock()
@@ -427,66 +379,29 @@ class _Run:
     def _expect(self, cluster: ClusterSlots, placement: Mapping[int, str], moves: Sequence[Move]) -> None:
         """Remember the targets, also those that an earlier process has served, and bar their replicas."""
         self._arrivals.expect(cluster, moves)
-        self._targets.update(placement.values(), (move.target for move in moves))
-        self._bar.impose(cluster, {cluster.current_primary_for(name) for name in self._targets})
+        self.guards.bar_replicas(cluster, {*placement.values(), *(move.target for move in moves)})
 
     def _lift_bar_of_successors(self, cluster: ClusterSlots) -> None:
         """Keys in flight do not keep a replica barred, because they are sent again, unless they were too large to be copied."""
         if all(key.dump is not None for flight in self.in_flight for key in flight.keys):
-            self._bar.lift_where_target_failed(cluster, self._migrating)
+            self.guards.bar.lift_where_target_failed(cluster, self._migrating)
+
+    def _mark_successors(self, cluster: ClusterSlots) -> bool:
+        """Returns whether a source had one."""
+        marked = self.guards.mark_successors(cluster, self._unmarked)
+        for slots in marked.values():
+            self._replaced.suspect(slots)
+        return bool(marked)
 
     def _help_successors(self, mover: KeyMover) -> None:
         """The threads wait for a node that hangs much longer than its failover should. The next round has new guards."""
         cluster = self.observe()
-        self._bar.keep(mover.absent_replicas.copy())
-        if not mover.has_sent_uncopied and self._bar.lift_where_target_failed(cluster):
+        self.guards.bar.keep(mover.absent_replicas.copy())
+        if not mover.has_sent_uncopied and self.guards.bar.lift_where_target_failed(cluster):
             mover.end_soon()
         with suppress(Unreachable, CheckFailed):  # the failover has not ended yet
             if self._mark_successors(cluster):
                 mover.end_soon()
-
-    def _guard_msetex(self, cluster: ClusterSlots, entry: JournalEntry, atomic: Collection[Move]) -> JournalEntry:
-        def record(denials: Collection[Denial]) -> None:
-            nonlocal entry
-            if not set(denials) <= set(entry.denials):
-                entry = replace(entry, denials=tuple(sorted({*entry.denials, *denials})))
-                self.journal.write(entry)
-
-        if not atomic and self._access.inventory.engine.name == "redis":
-            self._msetex.allow()
-        self._msetex.deny(cluster, {move.source for move in atomic}, record)
-        return entry
-
-    def _end_guards(self, cluster: ClusterSlots, seconds: float) -> dict[str, str]:
-        """Allow MSETEX, and let replicas stand for election once they have caught up; returns those that have not.
-
-        No migration may be running.
-        """
-        self._msetex.allow()
-        if not self._has_open_slots(cluster):
-            source_replicas.release_all(self.fleet, cluster)
-        followed = cluster.followed_now()
-        targets = {followed[name] for name in barred_nodes(cluster) if name in followed}
-        for name in self._targets:
-            with suppress(Unreachable):  # nobody has taken its place, and its replicas stay barred
-                targets.add(cluster.current_primary_for(name))
-        lacking = await_in_sync(cluster, targets, self._observe_with_lock, seconds, self._report)
-        self._bar.lift(cluster, lacking)
-        return lacking
-
-    def _has_open_slots(self, cluster: ClusterSlots) -> bool:
-        """Whether slots of this move are half moved. The journal also knows those whose marks a failover has taken."""
-        return bool(self._unmarked) or any(
-            cluster.owners.get(slot) != move.target for move in self.journal.half_moved for slot in move.slots
-        )
-
-    def _await_copies(self, cluster: ClusterSlots, has_plan: bool) -> None:
-        """A plan has not ended while a replica lacks its keys. A run that only finishes half-moved slots must be able to end."""
-        if lacking := self._end_guards(cluster, SYNC_SECONDS if has_plan else BRIEF_SECONDS):
-            risk = one_copy_risk(lacking, self._access.inventory.stack)
-            if has_plan:
-                raise CheckFailed(risk)
-            self._report(str(risk))
 
     # Parameters that are changed for the time of the move
 
@@ -517,7 +432,7 @@ class _Run:
 
     def _guard_imports(self, cluster: ClusterSlots, entry: JournalEntry, method: Method, moves: Collection[Move]) -> JournalEntry:
         """Keep an atomic migration from dropping writes; see `msetex.py`, and `atomic_migration.py` for targets of Redis."""
-        entry = self._guard_msetex(cluster, entry, moves)
+        entry = self.guards.before_atomic_migration(cluster, entry, moves)
         targets = sorted({move.target for move in moves}) if method == "redis" else []
         return self._change_settings(entry, targets, atomic_migration.EXIT_AT_REFUSAL)
 
@@ -559,7 +474,6 @@ class _Run:
         # A plan for whole slots can fall back to this, which carries no index.
         if not half_moved and (problems := index_problems(self._access, moves, "keys")):
             raise CheckFailed(problems[0], Remedy.RESUME_RESHARD(cluster.inventory.stack, when="once they are dropped"))
-        source_replicas.hold_replicas(self.fleet, cluster, {move.source for move in moves})
         mover = KeyMover(self._access, cluster, self.journal, progress, self._limits, self._report, node_timeout)
         self._moving_by_keys = moves
         threads = mover.start(moves, sizes, half_moved)
@@ -579,7 +493,7 @@ class _Run:
         finally:
             mover.end()
             self.in_flight += mover.in_flight
-            self._bar.keep(mover.absent_replicas)
+            self.guards.bar.keep(mover.absent_replicas)
         self._watch(progress)
         if mover.failures:
             raise mover.failures[0]
@@ -598,16 +512,16 @@ class _Run:
                 atomic_migration.migrate(self.fleet, method, cluster, batch, lambda: self._watch_migration(method))
             except MsetexWasSent as error:
                 atomic_migration.wait_until_idle(self.fleet, method, cluster.primaries, self._keep_lock)
-                self._msetex.allow()
+                self.guards.msetex.allow()
                 self._report(f"{error!s}; the other slots move key by key")
                 return
-            self._bar.note_arrival(batch)
+            self.guards.bar.note_arrival(batch)
             self._count_migrated(sizes, progress)
 
     def _watch_migration(self, method: Method) -> None:
         """A target of Redis imports beyond its memory limit. One of Valkey ends the migration by itself."""
         self._keep_lock()
-        self._msetex.require_none_sent()
+        self.guards.msetex.require_none_sent()
         for move in self._migrating if method == "redis" else ():
             require_memory(self.fleet.links[move.target], 0, self._access.inventory)
 

@@ -14,8 +14,6 @@ from topologies.servers.node_connections import Fleet
 
 def hold_replicas(fleet: Fleet, cluster: ClusterSlots, sources: Iterable[str]) -> None:
     """Call it before a slot of these sources is marked."""
-    if cluster.inventory.engine.name != "redis":
-        return
     for source in sources:
         for name in cluster.replicas_of(source):
             _require_replicas(fleet, name, str(AWAITING_MARKS))

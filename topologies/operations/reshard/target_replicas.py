@@ -19,10 +19,6 @@ from topologies.util.waiting import Deadline
 
 NO_FAILOVER = "cluster-replica-no-failover"
 """It stops only automatic failover. A switchover still works, and waits for the replica's offset."""
-SYNC_SECONDS = 30.0
-"""How long replicas may make no progress. A container that has crashed is back sooner."""
-BRIEF_SECONDS = 2.0
-"""The same for a run that ends anyway."""
 POLL_SECONDS = 0.01
 
 

@@ -40,8 +40,7 @@ def without_guards(monkeypatch, run):
     """They talk to servers, and have tests of their own."""
     monkeypatch.setattr(module, "refusing_targets", lambda *_: ())
     monkeypatch.setattr(module, "require_memory", lambda *_: None)
-    monkeypatch.setattr(module, "await_in_sync", lambda *_: {})
-    run.fleet, run._bar, run._msetex = MagicMock(), MagicMock(), MagicMock()
+    run.fleet, run.guards = MagicMock(), MagicMock()
 
 
 def test_a_half_moved_slot_goes_forward_and_then_back_when_the_move_is_aborted() -> None:
