@@ -11,12 +11,12 @@ keep that right, such as `admin`, lose it for the time of the move.
 
 from collections.abc import Callable, Collection
 
-from topologies.errors import Unreachable
+from topologies.errors import ToolkitError, Unreachable
 from topologies.health.observing.slots import ClusterSlots
 from topologies.remedies import Remedy, advised
 from topologies.servers.acl_users import User, live_user
 from topologies.servers.node_connections import Fleet, Link
-from topologies.servers.replies import info_fields, items, text
+from topologies.servers.replies import items, text
 from topologies.spec.acl_syntax import MSETEX, Rights, allowed_commands
 from topologies.spec.server_bugs import MIGRATION_DROPS_MSETEX, MSETEX_IGNORES_SLOTS
 from topologies.util.progress import Report
@@ -31,7 +31,7 @@ class MsetexWasSent(Unreachable):
 
 def was_sent(link: Link) -> bool:
     """Whether a server has run or refused MSETEX since its start, also in a script or a transaction."""
-    return "cmdstat_msetex" in info_fields(text(link.ask("INFO", "commandstats")))
+    return "cmdstat_msetex:" in text(link.ask("INFO", "commandstats"))
 
 
 def can_be_refused(link: Link) -> bool:
@@ -55,8 +55,8 @@ class MsetexGuard:
         successors = [name for source in self._watched for name in cluster.replicas_of(source)]
         misrouting = cluster.affected_by(MSETEX_IGNORES_SLOTS, cluster.views)
         denials = []
-        for name in (*self._watched, *successors, *misrouting):
-            for user_name, user in _users(self._fleet.links[name]).items():
+        for name, users in self._on_each(_users, (*self._watched, *successors, *misrouting)).items():
+            for user_name, user in users.items():
                 rights = user.rights[0]
                 if user_name == "replication" or not _allows(rights):  # that one only repeats what another node has accepted
                     continue
@@ -64,8 +64,7 @@ class MsetexGuard:
                 if name not in misrouting or user_name == "admin" or "+msetex" in rights.commands:
                     self.temporary.add((name, user_name))
         record(self.temporary)
-        for denial in denials:
-            self._set_rule(denial, "-msetex")
+        self._on_each(lambda link: _set_rule(link, denials, "-msetex"), {name for name, _ in denials})
         if lasting := sorted({user for name, user in denials if (name, user) not in self.temporary}):
             reason = f"{', '.join(lasting)} may no longer run MSETEX, which this Valkey would write to a slot's former owner"
             self._report(str(advised(reason, Remedy.UP(cluster.inventory.stack, when="to make that last"))))
@@ -77,20 +76,28 @@ class MsetexGuard:
 
     def allow(self) -> None:
         """Take the temporary denials back. No migration may be running."""
-        for name, user in sorted(self.temporary):
-            try:
-                self._set_rule((name, user), "+msetex")
-            except Unreachable as error:
-                self._report(f"{name} could not allow MSETEX to {user} again: {error!s}; the next `up` does it")
-            else:
-                self.temporary.discard((name, user))
+        denials = sorted(self.temporary)
+        answers = self._fleet.each(lambda link: _set_rule(link, denials, "+msetex"), {name for name, _ in denials})
+        failures = {name: answer for name, answer in answers.items() if isinstance(answer, ToolkitError)}
+        self.temporary = {(name, user) for name, user in denials if name in failures}
+        for name, error in failures.items():
+            self._report(f"{name} could not allow MSETEX again: {error!s}; the next `up` does it")
 
-    def _set_rule(self, denial: Denial, rule: str) -> None:
-        name, user = denial
-        link = self._fleet.links[name]
-        link.ensure_ours()
-        if link.ask("ACL", "GETUSER", user):  # SETUSER would create one that has been deleted meanwhile
-            link.ask("ACL", "SETUSER", user, rule)
+    def _on_each[T](self, action: Callable[[Link], T], names: Collection[str]) -> dict[str, T]:
+        """On all of these nodes at once; raises the first failure."""
+        results = {}
+        for name, answer in self._fleet.each(action, names).items():
+            if isinstance(answer, ToolkitError):
+                raise answer
+            results[name] = answer
+        return results
+
+
+def _set_rule(link: Link, denials: Collection[Denial], rule: str) -> None:
+    link.ensure_ours()
+    present = items(link.ask("ACL", "USERS"))  # SETUSER would create one that has been deleted meanwhile
+    if users := [user for name, user in denials if name == link.node.name and user in present]:
+        link.ask_all([("ACL", "SETUSER", user, rule) for user in users])
 
 
 def _users(link: Link) -> dict[str, User]:
