@@ -31,6 +31,7 @@ DATA=$FOLDER
 """
 WRITE_SENTINEL_CONF = f"""{COMMON}. '{NODE_SCRIPTS}/sentinel.sh'
 certificate_lines() {{ :; }}
+users_at_start() {{ echo "$shared/$1"; }}
 replace() {{ printf '%s\\n' "$2"; }}
 write_sentinel_conf
 """

@@ -64,7 +64,7 @@ class TestEachCase:
         for address, replica in zip(addresses, (newer, older), strict=True):
             offset, down = (1, -1) if replica.is_stale else (replica.offset, replica.age)
             node.replica(address, offset, replica.history, down, replica.keys)
-        chosen = node.run('newest_copy "$(judge_copies nothing "$(copy_views "$PEERS")")"').stdout.split()
+        chosen = node.run('first_judged newer "$(judge_copies nothing "$(copy_views "$PEERS")")"').stdout.split()
         assert chosen == ([addresses[0]] if is_automatic else [])
 
 
