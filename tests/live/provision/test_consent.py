@@ -4,7 +4,7 @@ import pytest
 
 from tests.live.following import follow
 from tests.live.ledger import fill, lost
-from tests.live.node.test_kept_files import fail_over_without, settle
+from tests.live.lost_writes import fail_over_without, settle
 from tests.live.outages import SPECS, Outages
 from topologies.errors import ExitCode
 from topologies.remedies import Remedy
