@@ -34,9 +34,8 @@ def _traits(site: Site) -> Iterator[tuple[str, Any]]:
         lasting = {key: value for key, value in pairs(reply).items() if not OF_THE_MOMENT.fullmatch(key)}
         link = site.folder_of(inventory.node(name)) / Path(lasting["aclfile"]).name
         lasting["aclfile"] = link.readlink().name if link.is_symlink() else link.name
-        yield from (
-            (f"{key} of {name}", re.sub(r" (continues|log-tail):\S+", "", value)) for key, value in lasting.items()
-        )  # in the title
+        lasting["proc-title-template"] = re.sub(r" (continues|log-tail):\S+", "", lasting["proc-title-template"])
+        yield from ((f"{key} of {name}", value) for key, value in lasting.items())
     for name, users in ask_each(site, [*data, *sentinels], "ACL", "LIST").items():
         yield from ((f"user {user.split()[1]} of {name}", re.sub("#[0-9a-f]{64}", "#", user)) for user in users)
     for name, reply in ask_each(site, sentinels, "SENTINEL", "MASTERS").items():

@@ -217,11 +217,16 @@ def test_published_messages_right_before_a_crash_neither_hide_a_loss_nor_count_a
 
 def test_a_primary_that_crashes_while_it_cannot_be_sampled_has_lost_nothing(create) -> None:
     outages = create("replication", persistence=AOF)
-    ask_all(outages, "node-1", [*BLIND_SAMPLER, MESSAGE, ("SET", "a", "x"), MESSAGE, ("SET", "b", "x"), ("WAIT", 1, 0)])
-    outages.await_sample("node-2")
-    outages.kill("node-1")
-    outages.start("node-1")
+    ask_all(outages, "node-1", BLIND_SAMPLER)
+    for number in range(8):
+        ask_all(outages, "node-1", [MESSAGE, ("SET", f"key:{number}", "x"), ("WAIT", 1, 0)])
+        outages.await_sample("node-2")
+    outages.kill("node-1", "node-2")
+    outages.start("node-1")  # A replica that answers now would seem to be newer, and be promoted.
+    outages.await_node("node-1", lambda node: node.is_primary)
+    outages.start("node-2")
     settle(outages)
+    assert outages.kept_nodes() == {"node-2"}
     assert verdicts(outages) == ["covered"]
 
 
