@@ -3,38 +3,25 @@
 It compares three states of each key that the lost end names: at the branch, in the kept files, and in the stack.
 """
 
-import logging
-import tempfile
-from collections.abc import Iterator, Mapping, Sequence
-from contextlib import closing, contextmanager
-from dataclasses import dataclass, field, replace
+from collections.abc import Mapping
+from dataclasses import dataclass, field
 from enum import Enum
-from pathlib import Path
 
-from topologies.data.copy.key_states import State, in_batches, scan, take_states
+from topologies.data.copy.key_states import State
 from topologies.data.copy.merge import Differences, Merge
 from topologies.data.copy.module_state import read_search
 from topologies.data.copy.target_readiness import require_writable
 from topologies.data.copy.target_shards import TargetConnection, connect, disconnect, find_targets
-from topologies.data.data_files import find_data_files
 from topologies.data.file_formats import Damaged
-from topologies.data.kept_folders import downloaded, read_conflicts, read_origin
-from topologies.data.live_log import fetch_live_log, find_members
+from topologies.data.kept_evidence import Evidence, all_keys, gather_evidence, loaded
+from topologies.data.kept_folders import downloaded
 from topologies.data.log_commands import Key
-from topologies.data.lost_end import LostEnd, copy_up_to, estimate_branch, log_of, read_lost_end
-from topologies.data.scratch_content import snapshot_file
-from topologies.data.scratch_server import DUMP_SECONDS, ScratchConnection, ScratchServer, scratch_server
 from topologies.docker.volumes.kept_files import KeptFiles
 from topologies.errors import CheckFailed, InvalidInput
-from topologies.spec.modules import search, time_series
-from topologies.stack.inventory import Access, Inventory, database_count
+from topologies.spec.modules import search
+from topologies.stack.inventory import Access, Inventory
 
 REPLICA_SECONDS = 20
-SEARCH_COMMAND = "FT."
-NO_LOG = "these files are a snapshot, and have no log of their last writes"
-NO_BRANCH = "it is not known where the stack's data left the log of these files"
-
-log = logging.getLogger(__name__)
 
 
 class Decision(Enum):
@@ -74,26 +61,6 @@ class Findings:
         return [*self.missing, *self.merged, *self.overwritten, *self.deleted]
 
 
-@dataclass(frozen=True)
-class _Evidence:
-    """What is known of the lost writes. Without `keys`, any key of the files may have some.
-
-    `at_branch` has the states of keys before the lost end, which may begin too early for the `doubtful` ones. The stack's log
-    shows that it has written the keys in `written_since`. `members` are the nodes that have been part of the kept history.
-    `search_names` are those of the lost definitions of Search.
-    """
-
-    keys: Sequence[Key] | None = None
-    at_branch: Mapping[Key, State] = field(default_factory=dict)
-    doubtful: frozenset[Key] = frozenset()
-    written_since: frozenset[Key] = frozenset()
-    members: frozenset[str] = frozenset()
-    search_names: frozenset[bytes] = frozenset()
-    lost_commands: Sequence[str] = ()
-    writes_every_key: bool = False
-    unknown: str = ""
-
-
 def merge_folder(
     owner: Inventory, kept: KeptFiles, target: Access, dry_run: bool, decision: Decision = Decision.NONE
 ) -> Findings:
@@ -104,17 +71,17 @@ def merge_folder(
     """
     with downloaded(owner, kept) as folder:
         try:
-            evidence = _gather_evidence(owner, kept, target.inventory, folder)
+            evidence = gather_evidence(owner, kept, target.inventory, folder)
         except Damaged:
             raise InvalidInput("their append-only file is damaged") from None
-        with _loaded(owner, kept, target.inventory, folder) as (scratch, session):
+        with loaded(owner, kept, target.inventory, folder) as (scratch, session):
             shards = find_targets(target)
             primaries = connect(target, shards)
             try:
                 merge = Merge(session, primaries, shards)
                 keys = evidence.keys
                 if keys is not None and evidence.writes_every_key:
-                    keys = sorted({*keys, *_all_keys(session)})
+                    keys = sorted({*keys, *all_keys(session)})
                 findings, expected = _plan(merge, merge.compare(keys), evidence, decision, target.inventory)
                 if findings.changed_keys and not dry_run:
                     if not target.inventory.may_evict:
@@ -130,82 +97,8 @@ def merge_folder(
                 disconnect(primaries)
 
 
-@contextmanager
-def _loaded(
-    owner: Inventory, kept: KeptFiles, target: Inventory, folder: Path
-) -> Iterator[tuple[ScratchServer, ScratchConnection]]:
-    snapshot = replace(snapshot_file(folder, kept.node, database_count(owner.parameters)), may_be_cut=True)
-    with (
-        scratch_server(target.stack, "kept", target.temporary_engine, snapshot) as scratch,
-        closing(scratch.connect(DUMP_SECONDS)) as session,
-    ):
-        yield scratch, session
-
-
-def _gather_evidence(owner: Inventory, kept: KeptFiles, target: Inventory, folder: Path) -> _Evidence:
-    if kept.verdict == "conflicts":
-        conflicts = read_conflicts(owner, kept)
-        return _Evidence(conflicts.keys, lost_commands=conflicts.commands)
-    files = find_data_files(folder)
-    kept_log = log_of(files)
-    if kept_log is None:
-        return _Evidence(unknown=NO_LOG)
-
-    origin = read_origin(owner, kept)
-    members = find_members(target, origin.history) if origin.history else []
-    with tempfile.TemporaryDirectory(dir=folder.parent) as live_folder, tempfile.TemporaryDirectory(dir=folder.parent) as cut:
-        live = fetch_live_log(target, members, Path(live_folder))
-        branch = origin.branch
-        if branch is None and kept.lacking_bytes:
-            branch = estimate_branch(kept_log, kept.lacking_bytes, live)
-        if branch is None or not kept_log.base_bytes <= branch.first <= kept_log.end:
-            return _Evidence(unknown=NO_BRANCH)
-
-        copy_up_to(files, kept_log, branch.first, Path(cut))
-        with _loaded(owner, kept, target, Path(cut)) as (_, session):
-            lost = read_lost_end(session, kept_log, branch)
-            _add_indirect_keys(session, lost)
-            written_since = live.written_since(session, lost.keys) if live else set()
-            # Without the stack's log, a key that has its state of the branch may have got a doubtful write and its reversal.
-            at_branch = take_states(session, sorted(lost.keys if live else lost.keys - lost.doubtful))
-    log.info("the lost end of %s begins at byte %d to %d, with %d keys", kept.name, branch.first, branch.last, len(lost.keys))
-
-    of_search = [words for words in lost.keyless if _text(words[0]).upper().startswith(SEARCH_COMMAND)]
-    others = [words for words in lost.keyless if words not in of_search]
-    return _Evidence(
-        keys=sorted(lost.keys),
-        at_branch={} if lost.writes_every_key else at_branch,
-        doubtful=frozenset(lost.doubtful),
-        written_since=frozenset(written_since),
-        members=frozenset(member.node.name for member in members),
-        search_names=frozenset(words[1] for words in of_search if len(words) > 1),
-        lost_commands=list(dict.fromkeys(_text(b" ".join(words[:2])) for words in others)),
-        writes_every_key=lost.writes_every_key,
-    )
-
-
-def _add_indirect_keys(session: ScratchConnection, lost: LostEnd) -> None:
-    """Add the keys that a lost end writes without naming them: those that it has flushed, and the compactions of a series."""
-    if lost.writes_every_key:
-        lost.keys.update(_all_keys(session))
-    if not time_series.has_time_series(session.ask):
-        return
-    for database, names in in_batches(sorted(lost.keys)):
-        session.ask("SELECT", database)
-        for source, *destinations in time_series.families_of(session.ask, names):
-            compactions = {(database, name) for name in destinations}
-            lost.keys |= compactions
-            if (database, source) in lost.doubtful:
-                lost.doubtful |= compactions
-
-
-def _all_keys(session: ScratchConnection) -> Iterator[Key]:
-    for database, names in scan(session):
-        yield from ((database, name) for name in names)
-
-
 def _plan(
-    merge: Merge, found: Differences, evidence: _Evidence, decision: Decision, target: Inventory
+    merge: Merge, found: Differences, evidence: Evidence, decision: Decision, target: Inventory
 ) -> tuple[Findings, dict[Key, State]]:
     """Sort the keys that differ. Also returns the live states that the overwrites and deletes rely on."""
     known = [key for key in found.keys if key in evidence.at_branch]
@@ -247,7 +140,7 @@ def _apply(merge: Merge, findings: Findings, expected: Mapping[Key, State], may_
 
 
 def _merge_definitions(
-    merge: Merge, kept: search.Definitions, findings: Findings, evidence: _Evidence, decision: Decision, dry_run: bool
+    merge: Merge, kept: search.Definitions, findings: Findings, evidence: Evidence, decision: Decision, dry_run: bool
 ) -> None:
     """Add the definitions of Search that the lost end names. Without one, the stack may have dropped what it lacks."""
     if evidence.unknown and decision is Decision.NONE:
@@ -268,7 +161,3 @@ def _await_replicas(primary: TargetConnection) -> None:
     online = sum("state=online" in value for value in primary.info("replication").values())
     if online and primary.ask("WAIT", online, REPLICA_SECONDS * 1000) < online:  # type: ignore[operator]
         raise CheckFailed(f"the replicas of {primary.node.name} did not get the merged keys in {REPLICA_SECONDS} s")
-
-
-def _text(word: bytes) -> str:
-    return word.decode(errors="backslashreplace")

@@ -11,14 +11,17 @@ from itertools import dropwhile, takewhile
 from pathlib import Path
 
 from topologies.data.data_files import DataFiles
+from topologies.data.file_formats import Damaged
 from topologies.data.log_commands import WRITE_EVERY_KEY, Key, LoggedCommand, read_commands, with_written_keys
 from topologies.data.scratch_content import AOF_MANIFEST
 from topologies.data.slot_deletions import REPLACEMENTS as DELETE_SLOTS
+from topologies.errors import Unreachable
 from topologies.servers.server_connection import BinaryConnection
 
 ESTIMATE_BYTES = 1024
 """By how much a lost end may be longer than the bytes of the stream that a verdict without positions counts."""
 MATCHED_COMMANDS = 3
+SEARCH_COMMANDS = (b"FT.", b"_FT.")
 
 
 @dataclass(frozen=True)
@@ -56,7 +59,7 @@ class LiveLog:
     def written_since(self, server: BinaryConnection, keys: Collection[Key]) -> set[Key]:
         """Those of the keys that the stack has written since the branch."""
         names = {name for _, name in keys}
-        commands = self.log.commands_after(self.branch)
+        commands = dropwhile(lambda command: command.end <= self.branch, self._commands())
         suspects = (command for command in commands if command.name in WRITE_EVERY_KEY or not names.isdisjoint(command.words))
         written: set[Key] = set()
         for command, its_keys in with_written_keys(server, suspects):
@@ -66,8 +69,17 @@ class LiveLog:
         return written.intersection(keys)
 
     def last_shared_commands(self) -> list[tuple[bytes, ...]]:
-        shared = takewhile(lambda command: command.end <= self.branch, self.log.commands())
+        shared = takewhile(lambda command: command.end <= self.branch, self._commands())
         return [command.words for command in deque(shared, MATCHED_COMMANDS)]
+
+    def _commands(self) -> Iterator[LoggedCommand]:
+        try:
+            yield from self.log.commands()
+        except Damaged:  # The kept files are not to blame, so nobody must be advised to discard them.
+            raise Unreachable(
+                "the append-only file of a node has a hole from a full disk; free space, so that the node rewrites it, and run "
+                "this command again"
+            ) from None
 
 
 @dataclass(frozen=True)
@@ -98,11 +110,13 @@ def estimate_branch(log: Log, lacking_bytes: int, live: LiveLog | None) -> Branc
 class LostEnd:
     """What a lost end writes. The stack may have got some of the writes of the `doubtful` keys.
 
-    `keyless` are its commands without keys, such as FUNCTION LOAD.
+    `search_names` are the indexes, aliases and dictionaries that it names, and `keyless` its other commands without keys, such as
+    FUNCTION LOAD.
     """
 
     keys: set[Key] = field(default_factory=set)
     doubtful: set[Key] = field(default_factory=set)
+    search_names: set[bytes] = field(default_factory=set)
     keyless: list[tuple[bytes, ...]] = field(default_factory=list)
     writes_every_key: bool = False
 
@@ -115,6 +129,8 @@ def read_lost_end(server: BinaryConnection, log: Log, branch: Branch) -> LostEnd
             lost.doubtful.update(keys)
         if command.name in WRITE_EVERY_KEY:
             lost.writes_every_key = True
+        elif command.name.startswith(SEARCH_COMMANDS):  # some versions of Search report such a name as a key
+            lost.search_names.update(command.words[1:2])
         elif not keys and command.name not in DELETE_SLOTS:  # the keys of such slots live on in another shard
             lost.keyless.append(command.words)
     return lost

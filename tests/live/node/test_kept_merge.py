@@ -26,6 +26,7 @@ from tests.live.lost_writes import (
     verdicts,
 )
 from tests.live.outages import SETTLE_SECONDS, Outages
+from tests.live.real_modules import modules_image
 from tests.waiting import wait_until
 from topologies.remedies import Remedy
 
@@ -129,6 +130,24 @@ def test_a_lost_flush_and_a_lost_function_wait_for_a_person(create) -> None:
     primary = fail_over_without(outages, [("FUNCTION", "LOAD", library), ("FLUSHDB",), ("SET", "after", "x")])
     kept(outages.stack, "merge").failed(10).says("0 deleted", "31 conflicts", "FUNCTION LOAD")
     assert outages.ask(primary, "DBSIZE") == 30
+
+
+@pytest.mark.full
+def test_lost_writes_of_modules_come_back_and_a_dropped_index_does_not(create) -> None:
+    outages = create("sentinel", replicas=2, engine={"image": modules_image()}, persistence=AOF)
+    before = (
+        *("TS.CREATE raw", "TS.CREATE sums", "TS.CREATERULE raw sums AGGREGATION sum 10", "TS.ADD raw 1 1"),
+        *("JSON.SET doc $ [1]", "FT.CREATE dropped PREFIX 1 a: SCHEMA a TEXT", "WAIT 2 0"),
+    )
+    ask_all(outages, first_primary(outages), [command.split() for command in before])
+    lost = ("TS.ADD raw 2 2", "TS.ADD raw 11 4", "JSON.ARRAPPEND doc $ 2", "FT.CREATE new PREFIX 1 b: SCHEMA b TEXT")
+    primary = fail_over_without(outages, [command.split() for command in lost])
+    outages.ask(primary, "FT.DROPINDEX", "dropped")
+
+    assert merge_report(outages.stack, 0) == {"overwritten": ["doc", "raw", "sums"]}
+    afterwards = ("JSON.GET doc", "FT._LIST", "TS.ADD raw 21 8", "TS.ADD raw 31 0", "TS.RANGE sums - +")
+    document, indexes, _, _, sums = ask_all(outages, primary, [command.split() for command in afterwards])
+    assert (document, indexes, sums[0], sums[-1]) == ("[1,2]", ["new"], [0, "3"], [20, "8"])
 
 
 def test_values_that_a_rolled_back_disk_has_lost_come_back(create) -> None:

@@ -7,6 +7,7 @@ import pytest
 from topologies.data.data_files import find_data_files
 from topologies.data.file_formats import Damaged
 from topologies.data.lost_end import Branch, LiveLog, Log, copy_up_to, estimate_branch, log_of, read_lost_end
+from topologies.errors import Unreachable
 from topologies.servers.resp import packed
 from topologies.servers.server_connection import Refused
 
@@ -54,13 +55,21 @@ def test_a_hole_is_damage(tmp_path):
         list(write_log(tmp_path, WRITES[0] + bytes(10) + WRITES[1]).commands())
 
 
+def test_a_hole_in_the_stacks_log_is_no_damage_of_the_kept_files(tmp_path):
+    live = LiveLog(write_log(tmp_path, WRITES[0] + bytes(10) + WRITES[1]), branch=100)
+    with pytest.raises(Unreachable, match="run this command again"):
+        live.written_since(Server(), {(0, b"key:001")})
+
+
 def test_the_lost_end_names_the_keys_that_it_writes(tmp_path):
     others = [("COPY", "read", "copy", "DB", 4), ("MOVE", "moved", 5), ("FUNCTION", "LOAD", "code"), ("TRIMSLOTS", "RANGES")]
+    others.append(("FT._CREATEIFNX", "index", "SCHEMA"))
     log = write_log(tmp_path, b"".join((*WRITES[:3], *(packed(*words) for words in others))))
     lost = read_lost_end(Server(), log, Branch(150, 200))
     assert lost.keys == {(0, b"key:001"), (0, b"key:002"), (4, b"copy"), (0, b"moved"), (5, b"moved")}
     assert lost.doubtful == {(0, b"key:001")}
     assert lost.keyless == [(b"FUNCTION", b"LOAD", b"code")]
+    assert lost.search_names == {b"index"}
     assert not lost.writes_every_key
 
 

@@ -5,7 +5,7 @@ Each write is conditional, so a key that an application writes meanwhile stays a
 
 import re
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from itertools import count
@@ -239,8 +239,23 @@ class Merge:
 
 def _write_if_unchanged(target: TargetConnection, database: int, key: bytes, expected: State, command: RawCommand) -> bool:
     ask = _asking(target)
+
+    def is_as_expected() -> bool:
+        return read_states(ask, database, [key])[key] == expected
+
+    if _write_under_watch(target, key, is_as_expected, command):
+        return True
+    # WATCH takes some reads of modules for writes, such as TS.INFO. So only a DUMP is read under it this time.
+    dumped = fingerprints(ask, [key])
+    if not dumped.get(key) or not is_as_expected():
+        return False
+    return _write_under_watch(target, key, lambda: fingerprints(ask, [key]) == dumped, command)
+
+
+def _write_under_watch(target: TargetConnection, key: bytes, condition: Callable[[], bool], command: RawCommand) -> bool:
+    ask = _asking(target)
     ask("WATCH", key)
-    if read_states(ask, database, [key])[key] != expected:
+    if not condition():
         ask("UNWATCH")
         return False
     *_, replies = (_worked(target, reply) for reply in target.ask_here([("MULTI",), command, ("EXEC",)]))
