@@ -60,6 +60,7 @@ def test_a_first_msetex_in_an_atomic_migration_of_redis_makes_the_slots_move_key
     proposal = propose(access, placement={SLOT: TARGET})
     assert proposal.method == "redis"
     said, answers = [], {}
+    users = ask(access, SOURCE, "ACL", "LIST")
     with application_client(access) as client, ThreadPoolExecutor() as pool:
         move = pool.submit(carry_out, access, proposal, report=said.append)
         await_snapshot(access)
@@ -74,7 +75,7 @@ def test_a_first_msetex_in_an_atomic_migration_of_redis_makes_the_slots_move_key
         assert answers[key]
     assert any("the other slots move key by key" in line for line in said), said
     assert assert_whole(access).owners[SLOT] == TARGET
-    assert changed_users(access) == {}
+    assert ask(access, SOURCE, "ACL", "LIST") == users
     assert propose(access, placement={SLOT: SOURCE}).method == "keys"
 
 

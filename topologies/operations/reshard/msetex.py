@@ -9,7 +9,7 @@ Valkey loses it with either method, and after the move too. So a stack denies it
 keep that right, such as `admin`, lose it for the time of the move.
 """
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Sequence
 
 from topologies.errors import ToolkitError, Unreachable
 from topologies.health.observing.slots import ClusterSlots
@@ -61,10 +61,10 @@ class MsetexGuard:
                 if user_name == "replication" or not _allows(rights):  # that one only repeats what another node has accepted
                     continue
                 denials.append((name, user_name))
-                if name not in misrouting or user_name == "admin" or "+msetex" in rights.commands:
+                if name not in misrouting or user_name == "admin" or _is_granted_by_name(cluster, user_name):
                     self.temporary.add((name, user_name))
         record(self.temporary)
-        self._on_each(lambda link: _set_rule(link, denials, "-msetex"), {name for name, _ in denials})
+        self._on_each(lambda link: _change_users(link, denials, lambda _: ("-msetex",)), {name for name, _ in denials})
         if lasting := sorted({user for name, user in denials if (name, user) not in self.temporary}):
             reason = f"{', '.join(lasting)} may no longer run MSETEX, which this Valkey would write to a slot's former owner"
             self._report(str(advised(reason, Remedy.UP(cluster.inventory.stack, when="to make that last"))))
@@ -77,7 +77,7 @@ class MsetexGuard:
     def allow(self) -> None:
         """Take the temporary denials back. No migration may be running."""
         denials = sorted(self.temporary)
-        answers = self._fleet.each(lambda link: _set_rule(link, denials, "+msetex"), {name for name, _ in denials})
+        answers = self._fleet.each(lambda link: _change_users(link, denials, rules_that_allow), {name for name, _ in denials})
         failures = {name: answer for name, answer in answers.items() if isinstance(answer, ToolkitError)}
         self.temporary = {(name, user) for name, user in denials if name in failures}
         for name, error in failures.items():
@@ -93,15 +93,28 @@ class MsetexGuard:
         return results
 
 
-def _set_rule(link: Link, denials: Collection[Denial], rule: str) -> None:
+def rules_that_allow(user: User) -> tuple[str, ...]:
+    """The rules that take a denial back, so that ACL LIST shows the user as before. Pure.
+
+    A server lists the command rules from `+@all` or `-@all` on, so setting them again replaces them.
+    """
+    former = tuple(rule for rule in user.rights[0].commands if rule != "-msetex")
+    return former if allowed_commands(former, MSETEX) else ("+msetex",)
+
+
+def _change_users(link: Link, denials: Collection[Denial], rules_for: Callable[[User], Sequence[str]]) -> None:
     link.ensure_ours()
-    present = items(link.ask("ACL", "USERS"))  # SETUSER would create one that has been deleted meanwhile
-    if users := [user for name, user in denials if name == link.node.name and user in present]:
-        link.ask_all([("ACL", "SETUSER", user, rule) for user in users])
+    users = _users(link)  # SETUSER would create one that has been deleted meanwhile
+    if names := [user for node, user in denials if node == link.node.name and user in users]:
+        link.ask_all([("ACL", "SETUSER", name, *rules_for(users[name])) for name in names])
 
 
 def _users(link: Link) -> dict[str, User]:
     return dict(live_user(text(line)) for line in items(link.ask("ACL", "LIST")))
+
+
+def _is_granted_by_name(cluster: ClusterSlots, user: str) -> bool:
+    return "+msetex" in cluster.inventory.users.get("data", {}).get(user, "").lower()
 
 
 def _allows(rights: Rights) -> bool:
