@@ -73,7 +73,7 @@ check: ## Lint, types, unit and program tests; needs neither Docker nor Pulumi
 
 test: ## make check, then every topology, backup, restore, failover and drills on throw-away stacks; ARGS= goes to those
 	@$(MAKE) check
-	@echo "make check has passed. The live tests take about 4 minutes. On a new machine, building the images comes first (2 minutes)," \
+	@echo "make check has passed. The live tests take about 5 minutes. On a new machine, building the images comes first (2 minutes)," \
 		"and so does building Pulumi if it cannot be downloaded (about 10 minutes)."
 	@$(SETUP) default client; $(ENV); $(LIVE) tests/smoke $$ARGS
 
