@@ -31,7 +31,8 @@ certify() {
     local names
     names="$(for i in $NUMBERS; do echo "IP:$(address "$i")"; done | paste -sd,)"
     local curve=(-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes)
-    openssl req -x509 "${curve[@]}" -days 2 -subj /CN=three-hosts -keyout ca-key.pem -out ca.pem 2>/dev/null
+    # The earlier releases that upgrade tests start refuse a CA without keyUsage on Python 3.13 and later.
+    openssl req -x509 "${curve[@]}" -days 2 -subj /CN=three-hosts -addext keyUsage=keyCertSign -keyout ca-key.pem -out ca.pem 2>/dev/null
     openssl req "${curve[@]}" -subj /CN=anybody -keyout key.pem -out request.pem 2>/dev/null
     openssl x509 -req -in request.pem -CA ca.pem -CAkey ca-key.pem -CAcreateserial -days 2 -out cert.pem \
         -extfile <(echo "subjectAltName=$names") 2>/dev/null

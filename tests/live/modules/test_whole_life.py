@@ -15,7 +15,7 @@ from tests.live.migrating import migrate
 from tests.live.module_data import ModuleData, fill_slot
 from tests.live.outages import SPECS, Outages
 from tests.live.real_modules import IMAGE_OF_REDIS_8, modules_image, redis_stack
-from tests.live.releases import check_out, up_with
+from tests.live.releases import check_out, replaces_open_containers, up_with
 from tests.smoke.checks import HANG_SECONDS, assert_verified
 from tests.waiting import wait_until
 from topologies.docker.volumes.kept_files import list_kept_files
@@ -192,7 +192,8 @@ def test_up_restarts_nodes_of_an_earlier_release_before_their_series_move(tmp_pa
     with started_by_an_earlier_release(tmp_path, pytestconfig) as (cluster, data):
         with data.growing(client_of(cluster)):
             cluster.configure(shards="4")
-            cluster.up().ok().says("restarts for moves that keep compaction rules")
+            restart = "is replaced now" if replaces_open_containers() else "restarts for moves that keep compaction rules"
+            cluster.up().ok().says("the nodes restart first", restart)
         assert_verified(cluster)
         if IMAGE_OF_REDIS_8:  # its indexes have moved along
             return
