@@ -111,7 +111,8 @@ class ClusterArgs(TypedDict, total=False):
     """How the nodes of a cluster detect failures."""
 
     node_timeout_seconds: float | str
-    """silence after which a node counts as down. Below 2 s, a slow command or a busy machine can start a failover"""
+    """silence after which a node counts as down. Below 2 s, a slow command or a busy machine can start a failover. In a
+    large cluster the default grows, to 7 s for 48 nodes on one host"""
     full_coverage: bool
     """stop every shard while one is down"""
 

@@ -457,8 +457,8 @@ REFUSED: list[tuple[str, dict[str, Any], dict[str, Any], str]] = [
 DOUBTED: list[tuple[str, dict[str, Any], dict[str, Any], str]] = [
     (
         "cluster",
-        {"shards": 48, "tls": "required", "cluster": {"node_timeout_seconds": 28}},
-        {"shards": 48, "tls": "required"},
+        {"shards": 48},
+        {"shards": 48, "cluster": {"node_timeout_seconds": 5}},
         "cluster.node_timeout_seconds is 5 but when all 96 nodes start together, their TLS handshakes may take longer and begin "
         "again without end; use 28, unless the Docker hosts have many CPUs",
     ),
@@ -784,3 +784,11 @@ def test_all_broken_rules_are_listed_at_once() -> None:
         "sentinel", {"sentinel": {"quorum": 4}, "network": {"port_base": 65500}, **RDB, "restart": "immediate", "shards": 3}
     )
     assert [sentence.split(" ")[0] for sentence in found] == ["shards", "sentinel.quorum", "restart", "network.port_base"]
+
+
+@pytest.mark.parametrize(("shards", "hosts", "seconds"), [(3, "", 5), (20, "", 5), (24, "", 7), (48, "", 28), (48, "abc", 10)])
+def test_the_default_node_timeout_leaves_time_for_the_handshakes_of_the_bus(shards, hosts, seconds):
+    machines = {name: {"docker": f"ssh://{name}", "address": f"10.0.0.{number}"} for number, name in enumerate(hosts, start=1)}
+    found = spec("cluster", {"shards": shards, "hosts": machines})
+    assert found.cluster.node_timeout_seconds == seconds
+    assert Spec.model_validate_json(found.model_dump_json()).cluster.node_timeout_seconds == seconds

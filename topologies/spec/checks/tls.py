@@ -1,12 +1,10 @@
 """Encryption: where it is required, and what it does not go together with."""
 
-import math
 from collections.abc import Iterator
 from ipaddress import AddressValueError, IPv4Address
 
 from topologies.spec.durations import seconds_of
 from topologies.spec.fields.stack import Spec
-from topologies.spec.fields.tls import handshake_seconds
 from topologies.spec.ports_and_subnets import MAX_SHIFTED_MEMBERS, TLS_PORT_DISTANCE
 from topologies.spec.problems import HIDDEN, SpecFinding, refuse, warn
 
@@ -50,16 +48,14 @@ def rotation(spec: Spec) -> Iterator[SpecFinding]:
 
 def _time_for_handshakes(spec: Spec) -> Iterator[SpecFinding]:
     """Each node of a cluster opens a link to every other one, and opens it again when it is silent for the node time-out."""
-    if spec.topology != "cluster":
-        return
     nodes = spec.shard_count * (spec.replica_count + 1)
-    needed = handshake_seconds(nodes) / max(1, len(spec.hosts))
+    needed = spec.bus_handshake_seconds
     if spec.cluster.node_timeout_seconds < needed:
         yield warn(
             "cluster.node_timeout_seconds",
             spec.cluster.node_timeout_seconds,
             f"but when all {nodes} nodes start together, their TLS handshakes may take longer and begin again without end",
-            f"use {math.ceil(needed)}, unless the Docker hosts have many CPUs",
+            f"use {needed}, unless the Docker hosts have many CPUs",
             "shards",
         )
 

@@ -3,6 +3,7 @@
 Types and ranges of single fields are here; what depends on several fields is checked in `checks/`.
 """
 
+import math
 from collections.abc import Mapping
 from typing import Annotated, Any, Literal
 
@@ -17,7 +18,7 @@ from topologies.spec.fields.monitoring import MonitoringSettings
 from topologies.spec.fields.passwords import PasswordSource
 from topologies.spec.fields.rotation import RotationSettings
 from topologies.spec.fields.standby import StandbyOf
-from topologies.spec.fields.tls import Tls, TlsSettings
+from topologies.spec.fields.tls import Tls, TlsSettings, handshake_seconds
 from topologies.spec.objectives import Objectives
 from topologies.spec.stack_name import STACK_NAME
 from topologies.util.byte_sizes import MIB, Bytes
@@ -215,7 +216,8 @@ class ClusterSpec(_Model):
 
     node_timeout_seconds: Seconds = Field(
         5,
-        description="silence after which a node counts as down. Below 2 s, a slow command or a busy machine can start a failover",
+        description="silence after which a node counts as down. Below 2 s, a slow command or a busy machine can start a "
+        "failover. In a large cluster the default grows, to 7 s for 48 nodes on one host",
     )
     full_coverage: Flag = Field(False, description="stop every shard while one is down")
 
@@ -390,7 +392,6 @@ class Spec(_Model):
     )
     replication: ReplicationSpec = ReplicationSpec()
     sentinel: SentinelSpec = SentinelSpec()
-    cluster: ClusterSpec = ClusterSpec()
     network: NetworkSpec = NetworkSpec()
     endpoint: EndpointSettings | None = Field(
         None, description="`{}` gives a sentinel or replication stack one address that always leads to the primary"
@@ -398,6 +399,7 @@ class Spec(_Model):
     hosts: dict[str, HostSpec] = Field(
         default_factory=dict, description="machines on which the nodes are spread, by name; default: all on one Docker engine"
     )
+    cluster: ClusterSpec = ClusterSpec()
     healing: HealingSettings = HealingSettings()
     tls: Tls = Field(TlsSettings(), description="encryption: `off`, `preferred` (plaintext is accepted too) or `required`")
     rotation: RotationSettings = RotationSettings()
@@ -477,6 +479,24 @@ class Spec(_Model):
         if not has_replicas or replication.backlog <= maxmemory // 4:
             return replication
         return ReplicationSpec.model_construct(replication.model_fields_set, **{**dict(replication), "backlog": maxmemory // 4})
+
+    @field_validator("cluster")
+    @classmethod
+    def _timeout_that_fits(cls, cluster: ClusterSpec, info: ValidationInfo) -> ClusterSpec:
+        """Nodes open a link again when it is silent for the node timeout, so its default grows until the handshakes fit in."""
+        has_size = {"topology", "shards", "replicas", "hosts"} <= info.data.keys()
+        if "node_timeout_seconds" in cluster.model_fields_set or not has_size:
+            return cluster
+        needed = cls.model_construct(**info.data).bus_handshake_seconds
+        if needed <= cluster.node_timeout_seconds:
+            return cluster
+        return ClusterSpec.model_construct(cluster.model_fields_set, **{**dict(cluster), "node_timeout_seconds": float(needed)})
+
+    @property
+    def bus_handshake_seconds(self) -> int:
+        """How long the TLS handshakes of the cluster bus may take when all nodes start together."""
+        nodes = self.shard_count * (self.replica_count + 1) if self.topology == "cluster" else 0
+        return math.ceil(handshake_seconds(nodes) / max(1, len(self.hosts)))
 
     @property
     def shard_count(self) -> int:
