@@ -238,7 +238,7 @@ def test_the_longer_time_out_ends_when_all_have_met_or_a_key_is_stored(keys: int
         assert state.cluster is not None
         states[name] = replace(state, cluster=replace(state.cluster, node_timeout_ms=MEETING_MS_PER_LINK * len(states) ** 2))
     states["node-2-2"] = with_line(states["node-2-2"], identifier("node-1-1"), connected=connected)
-    expected = {name: [("CONFIG", "SET", "cluster-node-timeout", 5000)] for name in states if is_set_back}
+    expected = {name: [("CONFIG", "SET", "cluster-node-timeout", 7000)] for name in states if is_set_back}
     assert words(step(states, inventory), "cluster-node-timeout") == expected
 
 
