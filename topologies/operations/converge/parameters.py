@@ -11,6 +11,7 @@ from topologies.errors import CheckFailed, ToolkitError
 from topologies.health.observing.observation import Observation
 from topologies.health.observing.parameters import differing, expected_parameters, live_values, shown
 from topologies.operations.converge.append_only_file import switch_append_only
+from topologies.operations.converge.due_restarts import IMMUTABLE, due_restarts
 from topologies.operations.converge.restart import restart_in_place
 from topologies.operations.reshard.move_slots import finish_open_slots
 from topologies.operations.saving import APPEND_ONLY
@@ -23,8 +24,6 @@ from topologies.util.byte_sizes import format_bytes
 from topologies.util.progress import Report
 
 SAVE = "save"
-IMMUTABLE = "immutable"
-"""Occurs in the error that CONFIG SET returns for a parameter that needs a restart."""
 
 
 @dataclass(frozen=True)
@@ -58,17 +57,16 @@ def settle_parameters(access: Access, fleet: Fleet, observation: Observation, re
         finish_open_slots(access, report)
     lines = []
 
-    def apply(only: str | None = None) -> dict[str, Applied]:
+    def apply(only: str | None = None) -> None:
         outcome = apply_parameters(fleet, inventory, only)
         for line in describe_changes(outcome, inventory.data_nodes):
             lines.append(line)
             report(line)
-        return outcome
 
-    applied = apply()
+    apply()
     lines += switch_append_only(fleet, inventory, report)
     apply(SAVE)
-    waiting = {name: one.waiting for name, one in applied.items() if one.waiting}
+    waiting = _results(due_restarts(fleet, inventory))
     if not waiting:
         return lines
     lines += restart_in_place(access, fleet, waiting, report)
