@@ -14,6 +14,7 @@ ENV := source ./env.sh
 SETUP := bash toolchain/setup.sh
 # Tests whose programs cannot be installed are reported as not run.
 EXAMPLES := for step in node api browser compose; do bash toolchain/steps/$$step.sh || echo "$$step      the tests that need it are not run"; done
+MYPY_FOR_CONTAINERS := mypy --python-version 3.13 --follow-imports silent $$(grep -o 'topologies/.*\.py' toolchain/container_modules.toml)
 
 # Two stacks at a time; the tests of a class or file stay in order, because they share a stack.
 LIVE := pytest -q -n 2 --dist loadscope --no-loadscope-reorder --durations 10
@@ -103,14 +104,14 @@ bench: ## Times side by side with plain docker and redis-cli
 
 lint: ## Style, types, import directions, shell scripts
 	@bash toolchain/steps/packages.sh lint >&2; bash toolchain/steps/python.sh >&2; $(ENV); failed=0; \
-		for check in "ruff check ." "ruff format --check ." "mypy" "lint-imports" "bash toolchain/lint_shell.sh"; do \
+		for check in "ruff check ." "ruff format --check ." "mypy" "$(MYPY_FOR_CONTAINERS)" "lint-imports" "bash toolchain/lint_shell.sh"; do \
 			$$check || failed=10; \
 		done; exit $$failed
 
 generate: ## Write all generated files: the spec's schema and arguments, reference pages, runbook, dashboards, golden files
 	@bash toolchain/steps/python.sh >&2; $(ENV); \
 		python -m pip install --quiet --disable-pip-version-check --require-hashes --requirement toolchain/dashboards.txt; \
-		for module in topologies.spec.schema toolchain.manual.{faults,guarantees,python,runbook,spec} toolchain.dashboards; do python -m $$module; done; \
+		for module in topologies.spec.schema toolchain.manual.{faults,guarantees,python,runbook,spec} toolchain.{container_modules,dashboards}; do python -m $$module; done; \
 		pytest -q --update-golden tests/unit/commands/test_plan.py tests/unit/plan/test_nodes.py
 
 docs: ## The documentation as a web site in site/; a broken link fails

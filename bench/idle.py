@@ -30,7 +30,7 @@ def _compare(topology: str, rounds: int) -> Comparison:
         for _ in range(rounds):
             time.sleep(ROUND_SECONDS)
             readings.append([_read(side) for side in sides])
-    ours, peer = (tuple(map(_per_minute, side, side[1:])) for side in zip(*readings, strict=True))
+    ours, peer = (tuple(map(_per_minute, side, side[1:], strict=False)) for side in zip(*readings, strict=True))
     return Comparison(f"CPU time of an idle {topology} node in a minute, next to a plain server", "ms", ours, peer, RATIO)
 
 

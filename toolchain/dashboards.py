@@ -6,6 +6,16 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Literal
 
+lazy from grafana_foundation_sdk.builders import dashboard, prometheus, stat, statetimeline, timeseries
+lazy from grafana_foundation_sdk.cog.encoder import JSONEncoder
+lazy from grafana_foundation_sdk.models.dashboard import (
+    DashboardCursorSync,
+    DataSourceRef,
+    ValueMap,
+    ValueMappingResult,
+    VariableRefresh,
+)
+
 FOLDER = Path(__file__).parent.parent / "topologies" / "monitoring" / "dashboards"
 OWN = 'stack="$stack"'
 DATA = f'{OWN}, kind="data"'
@@ -163,10 +173,6 @@ DASHBOARDS = {
 
 def built(name: str, declared: Dashboard) -> dict[str, Any]:
     """A dashboard as Grafana imports it."""
-    from grafana_foundation_sdk.builders import dashboard  # noqa: PLC0415 - only who changes dashboards has it
-    from grafana_foundation_sdk.cog.encoder import JSONEncoder  # noqa: PLC0415
-    from grafana_foundation_sdk.models.dashboard import DashboardCursorSync, DataSourceRef, VariableRefresh  # noqa: PLC0415
-
     source = DataSourceRef(type_val="prometheus", uid="$datasource")
     made = (
         dashboard.Dashboard(declared.title).uid(name).description(declared.description).tags(["redis"]).readonly()
@@ -197,9 +203,6 @@ def _without_nulls(value: Any) -> Any:
 
 
 def _drawn(panel: Panel, seconds: str) -> Any:
-    from grafana_foundation_sdk.builders import prometheus, stat, statetimeline, timeseries  # noqa: PLC0415
-    from grafana_foundation_sdk.models.dashboard import ValueMap, ValueMappingResult  # noqa: PLC0415
-
     kinds: dict[str, Any] = {"lines": timeseries.Panel, "number": stat.Panel, "states": statetimeline.Panel}
     drawn = kinds[panel.kind]().title(panel.title).unit(panel.unit).span(panel.width).height(4 if panel.kind == "number" else 8)
     drawn.interval(seconds)

@@ -37,7 +37,7 @@ def keys_in(folder: Path, *patterns: str) -> Keys:
     for file in (file for pattern in patterns for file in folder.glob(pattern)):
         try:
             found.update(KEY.findall(file.read_bytes()))
-        except (FileNotFoundError, IsADirectoryError):  # a running node replaces its files
+        except FileNotFoundError, IsADirectoryError:  # a running node replaces its files
             continue
     return frozenset(key.decode() for key in found)
 

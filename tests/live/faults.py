@@ -107,7 +107,7 @@ def role_of(link: Link) -> str:
     """What a server says it is now, or "silent"."""
     try:
         return role(link.ask("ROLE")).role
-    except (Refused, Unreachable):
+    except Refused, Unreachable:
         return "silent"
 
 

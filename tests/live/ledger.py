@@ -130,7 +130,7 @@ class Load:
                     part.last_acknowledged = time.monotonic()
                     self._end_pause()
                 self._stop.wait(self._pause)
-            except (redis.RedisError, RedisClusterException, ToolkitError, OSError):
+            except redis.RedisError, RedisClusterException, ToolkitError, OSError:
                 part.unknown += 1
                 with contextlib.suppress(Exception):
                     if client is not None:

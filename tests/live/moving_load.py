@@ -88,7 +88,7 @@ class MovingLoad:
                 pipe.ltrim(numbers, -KEPT, -1)
                 pipe.xadd(entries, {"number": number}, maxlen=KEPT)
                 replies = pipe.execute(raise_on_error=False)
-            except (redis.RedisError, RedisClusterException, ToolkitError, OSError):
+            except redis.RedisError, RedisClusterException, ToolkitError, OSError:
                 replies = []
             self._note(writer, number, batch, replies)
             if not replies or any(isinstance(reply, Exception) for reply in replies):

@@ -69,7 +69,7 @@ def dynamic_providers(session: int) -> str:
         try:
             fields = (entry / "stat").read_text().rpartition(")")[2].split()
             words = (entry / "cmdline").read_bytes().replace(b"\0", b" ").decode(errors="replace")
-        except (OSError, NotADirectoryError):
+        except OSError, NotADirectoryError:
             continue
         if int(fields[3]) == session and fields[0] != "Z" and "dynamic" in words:
             found.append(f"{entry.name}: {words}")

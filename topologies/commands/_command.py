@@ -23,7 +23,6 @@ from topologies.commands._help import hide_types
 from topologies.commands._log import add_verbose_option, log_file, masked, set_verbose, start_log
 from topologies.commands._output import make_console, replace_closed_streams, tolerate_any_locale
 from topologies.commands._signals import end_at_once_on_signals, interruptible
-from topologies.docker.engine.docker_context import use_docker_context
 from topologies.errors import ExitCode, ToolkitError
 from topologies.paths import state_folder
 from topologies.remedies import Advice, Message, as_message
@@ -33,6 +32,7 @@ from topologies.stack.program_state import SAVE
 from topologies.stack.spec_project import SpecProject
 from topologies.stack.stack import Stack
 lazy from topologies.commands._chosen_stack import chosen_stack
+lazy from topologies.docker.engine.docker_context import use_docker_context
 
 DEBUG = "REDIS_TOPOLOGIES_DEBUG"
 """Environment variable: 1 shows the traceback of every error."""

@@ -4,21 +4,21 @@ import os
 from collections.abc import Sequence
 from dataclasses import replace
 
-from topologies.compose.former_server import FormerServer
-from topologies.compose.project import ComposeProject, container_of
-from topologies.compose.service import likely_passwords, require_password_variables, server_of_service, variables_of
 from topologies.errors import Unreachable, UsageError
-from topologies.migration.module_obstacles import module_entries
-from topologies.migration.served import changed_parameters, needed_app_commands
-from topologies.migration.source import Source, SourceAddress, engine_in
-from topologies.migration.source_facts import SourceFacts, read_facts
-from topologies.migration.source_login import PASSWORD
-from topologies.migration.source_server import Login, SourceConnection, SourceLoginRefused, SourceServer
-from topologies.servers.server_connection import Refused
-from topologies.spec.engine_versions import version_key
-from topologies.spec.modules.known import BUNDLED
-from topologies.spec.user_names import DEFAULT_USER
-from topologies.util.progress import Report
+lazy from topologies.compose.former_server import FormerServer
+lazy from topologies.compose.project import ComposeProject, container_of
+lazy from topologies.compose.service import likely_passwords, require_password_variables, server_of_service, variables_of
+lazy from topologies.migration.module_obstacles import module_entries
+lazy from topologies.migration.served import changed_parameters, needed_app_commands
+lazy from topologies.migration.source import Source, SourceAddress, engine_in
+lazy from topologies.migration.source_facts import SourceFacts, read_facts
+lazy from topologies.migration.source_login import PASSWORD
+lazy from topologies.migration.source_server import Login, SourceConnection, SourceLoginRefused, SourceServer
+lazy from topologies.servers.server_connection import Refused
+lazy from topologies.spec.engine_versions import version_key
+lazy from topologies.spec.modules.known import BUNDLED
+lazy from topologies.spec.user_names import DEFAULT_USER
+lazy from topologies.util.progress import Report
 
 SPEC_FIELDS = ("maxmemory", "maxmemory-policy", "appendonly", "appendfsync", "cluster-enabled")
 """Parameters that are fields of a spec."""
@@ -33,7 +33,7 @@ def service_address(project: ComposeProject, name: str) -> tuple[SourceAddress, 
     address = SourceAddress(server.host, server.port, "", False, "", is_container=True)
     try:
         return address, _log_in(server, passwords).login.password
-    except (SourceLoginRefused, Refused):  # the caller has other ways to a login
+    except SourceLoginRefused, Refused:  # the caller has other ways to a login
         return address, ""
 
 

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from types import FrameType
 
-from topologies.util.hangup import leave_terminal
+lazy from topologies.util.hangup import leave_terminal
 
 SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 FINALIZER_SECONDS = 0.01

@@ -5,16 +5,16 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
-import yaml
 from typer.core import TyperCommand
+lazy import yaml
 
 from topologies.errors import UsageError
 from topologies.paths import PROJECT_FOLDER
 from topologies.remedies import Remedy, by_hand
-from topologies.spec.field_paths import may_be_secret
-from topologies.spec.stack_name import STACK_NAME
-from topologies.stack.spec_project import SpecProject, SpecStack
-from topologies.stack.stack import Changes
+lazy from topologies.spec.field_paths import may_be_secret
+lazy from topologies.spec.stack_name import STACK_NAME
+lazy from topologies.stack.spec_project import SpecProject, SpecStack
+lazy from topologies.stack.stack import Changes
 
 PULUMI_SWITCHES = ("--yes", "-y", "--refresh", "-r", "--diff", "--skip-preview", "-f", "--non-interactive", "--preview-only")
 PULUMI_TEXT_OPTIONS = (

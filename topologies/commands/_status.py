@@ -5,20 +5,20 @@ from dataclasses import asdict
 from datetime import UTC, datetime
 from typing import Any
 
-from rich.console import Group
-from rich.text import Text
+lazy from rich.console import Group
+lazy from rich.text import Text
 
 from topologies.commands._command import advice_as_json, locating_options
-from topologies.commands._fitting_table import FittingTable
 from topologies.commands._log import is_verbose
 from topologies.errors import ExitCode
-from topologies.health.diagnosing.diagnosis import Diagnosis
-from topologies.health.diagnosing.node_summary import summarize_nodes
 from topologies.health.diagnosing.problem_types import StackState
-from topologies.health.observing.observation import Observation
 from topologies.remedies import Advice
-from topologies.stack.inventory import Inventory
 from topologies.util.byte_sizes import format_bytes
+lazy from topologies.commands._fitting_table import FittingTable
+lazy from topologies.health.diagnosing.diagnosis import Diagnosis
+lazy from topologies.health.diagnosing.node_summary import summarize_nodes
+lazy from topologies.health.observing.observation import Observation
+lazy from topologies.stack.inventory import Inventory
 
 COLOURS = {StackState.OK: "green", StackState.DEGRADED: "yellow", StackState.UNKNOWN: "magenta", StackState.DOWN: "red"}
 NUMBERS = ("shard", "lag", "memory", "keys")

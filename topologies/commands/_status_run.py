@@ -8,32 +8,32 @@ from contextlib import closing
 from dataclasses import asdict, replace
 from datetime import UTC, datetime
 
-from docker.errors import APIError
+lazy from docker.errors import APIError
 lazy from rich.live import Live
 
-from topologies.checks.examination import gather_all_facts
 from topologies.commands._log import is_verbose
 from topologies.commands._output import make_console, print_json
-from topologies.docker.engine.docker_client import docker_client
-from topologies.docker.engine.kernel_settings import host_hints
 from topologies.errors import ExitCode, Unreachable
-from topologies.health.diagnosing.diagnosis import diagnose
-from topologies.health.observing.facts import Facts
-from topologies.health.observing.observation import observe_fleet
-from topologies.health.observing.open_containers import describe_open, open_servers
-from topologies.operations.rotation.old_password_use import old_password_use
-from topologies.operations.rotation.progress import authority_warning, describe
 from topologies.remedies import Message
-from topologies.servers.node_connections import Fleet
-from topologies.spec.engine_versions import version_notes
-from topologies.spec.host_names import LOCAL_HOST
-from topologies.stack.inventory import Access, Inventory
-from topologies.stack.pending_edits import edit_notes
-from topologies.stack.spec_project import SpecStack
-from topologies.stack.stack import Stack
+lazy from topologies.checks.examination import gather_all_facts
 lazy from topologies.commands._status import data, exit_code_of, view
+lazy from topologies.docker.engine.docker_client import docker_client
+lazy from topologies.docker.engine.kernel_settings import host_hints
 lazy from topologies.docker.state.state_guard import require_current_state
+lazy from topologies.health.diagnosing.diagnosis import diagnose
+lazy from topologies.health.observing.facts import Facts
+lazy from topologies.health.observing.observation import observe_fleet
+lazy from topologies.health.observing.open_containers import describe_open, open_servers
+lazy from topologies.operations.rotation.old_password_use import old_password_use
+lazy from topologies.operations.rotation.progress import authority_warning, describe
 lazy from topologies.provision.lifecycle.old_copies import returned_hosts
+lazy from topologies.servers.node_connections import Fleet
+lazy from topologies.spec.engine_versions import version_notes
+lazy from topologies.spec.host_names import LOCAL_HOST
+lazy from topologies.stack.inventory import Access, Inventory
+lazy from topologies.stack.pending_edits import edit_notes
+lazy from topologies.stack.spec_project import SpecStack
+lazy from topologies.stack.stack import Stack
 
 
 def show_status(stack: Stack, as_json: bool, watch: bool, interval: float) -> ExitCode:

@@ -10,24 +10,24 @@ from typing import Any
 
 from topologies.checks.verify import Verification, check_stack, write_junit
 from topologies.commands._output import make_console
-from topologies.commands._spec_file import base_of, name_of_file
-from topologies.commands.drill import new_seed
-from topologies.drills.definition import Drill
-from topologies.drills.drill_file import drill_named
-from topologies.drills.report import junit as drill_junit
-from topologies.drills.report.files import create_folder
 from topologies.drills.run_drills import DrillResult, run_unlocked, worst_exit_code
-from topologies.drills.runner import DrillRequest
-from topologies.drills.steady_state import STEADY_SECONDS
 from topologies.errors import ExitCode, InvalidInput, ToolkitError, UsageError
 from topologies.remedies import by_hand
-from topologies.spec.problems import STRICT
-from topologies.stack.inventory import Access
-from topologies.testing.start import remove_abandoned_sandboxes
 from topologies.throwaway.isolation import left_out
-from topologies.throwaway.spec_file import SpecFile, read_spec_file
-from topologies.throwaway.stack import throwaway_stack
-from topologies.util import junit
+lazy from topologies.commands._spec_file import base_of, name_of_file
+lazy from topologies.commands.drill import new_seed
+lazy from topologies.drills.definition import Drill
+lazy from topologies.drills.drill_file import drill_named
+lazy from topologies.drills.report import junit as drill_junit
+lazy from topologies.drills.report.files import create_folder
+lazy from topologies.drills.runner import DrillRequest
+lazy from topologies.drills.steady_state import STEADY_SECONDS
+lazy from topologies.spec.problems import STRICT
+lazy from topologies.stack.inventory import Access
+lazy from topologies.testing.start import remove_abandoned_sandboxes
+lazy from topologies.throwaway.spec_file import SpecFile, read_spec_file
+lazy from topologies.throwaway.stack import throwaway_stack
+lazy from topologies.util import junit
 
 CHECKS = "verify"
 """The folder of the checks' report, beside those of the drills."""

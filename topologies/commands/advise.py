@@ -5,19 +5,19 @@ from pathlib import Path
 from typing import Annotated, Any
 
 import typer
-from rich.console import Console
+lazy from rich.console import Console
 
 from topologies.commands._command import JsonOption, StackOption
-from topologies.commands._console import new_table
 from topologies.commands._output import make_console, print_json
 from topologies.errors import ExitCode
 from topologies.remedies import Remedy
-from topologies.tuning.collect import collect
-from topologies.tuning.html_report import milliseconds, save
-from topologies.tuning.key_groups import readable
-from topologies.tuning.recommendation import NotMeasurable, Recommendation
-from topologies.tuning.tuning_report import TuningReport, build_report
 from topologies.util.byte_sizes import format_bytes
+lazy from topologies.commands._console import new_table
+lazy from topologies.tuning.collect import collect
+lazy from topologies.tuning.html_report import milliseconds, save
+lazy from topologies.tuning.key_groups import readable
+lazy from topologies.tuning.recommendation import NotMeasurable, Recommendation
+lazy from topologies.tuning.tuning_report import TuningReport, build_report
 
 SHOWN = 8
 """Rows of a table on the terminal; the report has them all."""

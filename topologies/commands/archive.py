@@ -2,18 +2,18 @@
 
 from datetime import UTC, datetime
 
-from topologies.backup.point_in_time.extract_moment import archived, extracted_moment
-from topologies.backup.point_in_time.restore_plan import NodeArchive, ranges, restorable
-from topologies.backup.restore.by_copy import copy_into_closed_stack
 from topologies.commands._command import JsonOption, StackOption, new_app
 from topologies.commands._output import make_console, print_json
-from topologies.commands.backup import backups_of
-from topologies.commands.replay import as_data, show, telling
-from topologies.docker.state.state_guard import current_access
 from topologies.errors import UsageError
-from topologies.provision.lifecycle.confirmation import confirm_replacing
-from topologies.servers.closed_for_restore import MOMENT, with_source
-from topologies.stack.stack import Stack
+lazy from topologies.backup.point_in_time.extract_moment import archived, extracted_moment
+lazy from topologies.backup.point_in_time.restore_plan import NodeArchive, ranges, restorable
+lazy from topologies.backup.restore.by_copy import copy_into_closed_stack
+lazy from topologies.commands.backup import backups_of
+lazy from topologies.commands.replay import as_data, show, telling
+lazy from topologies.docker.state.state_guard import current_access
+lazy from topologies.provision.lifecycle.confirmation import confirm_replacing
+lazy from topologies.servers.closed_for_restore import MOMENT, with_source
+lazy from topologies.stack.stack import Stack
 
 app = new_app(help=__doc__)
 

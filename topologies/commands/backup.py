@@ -25,33 +25,33 @@ from pathlib import Path
 from typing import Annotated, Any
 
 import typer
-from rich.console import Console
-from rich.progress import BarColumn, DownloadColumn, Progress, TaskID, TextColumn, TransferSpeedColumn
-from rich.text import Text
+lazy from rich.console import Console
+lazy from rich.progress import BarColumn, DownloadColumn, Progress, TaskID, TextColumn, TransferSpeedColumn
+lazy from rich.text import Text
 
-from topologies.backup.agent.schedule import rehearsal_due
-from topologies.backup.job import protocol
-from topologies.backup.job.protocol import BackupSummary, Transfer, Watch
-from topologies.backup.job.run_job import run_job
-from topologies.backup.repository.manifest import Manifest
-from topologies.backup.restore.digest_check import not_compared, verify_digest
-from topologies.backup.restore.rehearsal import METHODS, opened_with_key, rehearse
-from topologies.backup.stack_backups import StackBackups
-from topologies.backup.verified_backup import create_verified
 from topologies.commands._command import JsonOption, NameOption, new_app, stack_of
-from topologies.commands._console import new_table
-from topologies.commands._fitting_table import FittingTable
 from topologies.commands._output import make_console, print_json
-from topologies.data.digest import Comparison, compare_copies, of_data
 from topologies.errors import ExitCode, Unreachable, UsageError
 from topologies.remedies import Remedy, guide
-from topologies.servers.replies import format_slots
-from topologies.stack.spec_project import SpecStack
-from topologies.stack.stack import Stack
 from topologies.util.byte_sizes import format_bytes
 from topologies.util.plural import plural
-from topologies.util.progress import Report
-from topologies.util.user_files import read_piped_text, read_user_text
+lazy from topologies.backup.agent.schedule import rehearsal_due
+lazy from topologies.backup.job import protocol
+lazy from topologies.backup.job.protocol import BackupSummary, Transfer, Watch
+lazy from topologies.backup.job.run_job import run_job
+lazy from topologies.backup.repository.manifest import Manifest
+lazy from topologies.backup.restore.digest_check import not_compared, verify_digest
+lazy from topologies.backup.restore.rehearsal import METHODS, opened_with_key, rehearse
+lazy from topologies.backup.stack_backups import StackBackups
+lazy from topologies.backup.verified_backup import create_verified
+lazy from topologies.commands._console import new_table
+lazy from topologies.commands._fitting_table import FittingTable
+lazy from topologies.data.digest import Comparison, compare_copies, of_data
+lazy from topologies.servers.replies import format_slots
+lazy from topologies.stack.spec_project import SpecStack
+lazy from topologies.stack.stack import Stack
+lazy from topologies.util.progress import Report
+lazy from topologies.util.user_files import read_piped_text, read_user_text
 
 app = new_app(no_args_is_help=True)
 BackupArgument = Annotated[str, typer.Argument(metavar="ID", help="A backup, the beginning of its name, or latest.")]

@@ -5,16 +5,16 @@ from statistics import median
 from typing import Annotated
 
 import typer
-from rich.console import Console
+lazy from rich.console import Console
 
 from topologies.commands._command import JsonOption, StackOption
-from topologies.commands._console import new_table
 from topologies.commands._numbers import rate_option
 from topologies.commands._output import make_console, print_json
 from topologies.errors import ExitCode, InvalidInput
-from topologies.tuning.benchmark.measure import run as run_benchmark
-from topologies.tuning.benchmark.result import FIGURES, Comparison, LoadSettings, Result, Round, compare, read_result
-from topologies.util.user_files import read_user_text
+lazy from topologies.commands._console import new_table
+lazy from topologies.tuning.benchmark.measure import run as run_benchmark
+lazy from topologies.tuning.benchmark.result import FIGURES, Comparison, LoadSettings, Result, Round, compare, read_result
+lazy from topologies.util.user_files import read_user_text
 
 SATURATED = 0.9
 """Part of a processor from which a client process is the bottleneck."""

@@ -6,12 +6,12 @@ from typing import Annotated
 import typer
 
 from topologies.commands._output import make_console
-from topologies.commands._spec_file import base_of
 from topologies.errors import ExitCode, InvalidInput
-from topologies.spec.error_messages import MISSING
-from topologies.spec.load import check_document
-from topologies.spec.problems import SpecFindings
-from topologies.spec.spec_files import read_spec
+lazy from topologies.commands._spec_file import base_of
+lazy from topologies.spec.error_messages import MISSING
+lazy from topologies.spec.load import check_document
+lazy from topologies.spec.problems import SpecFindings
+lazy from topologies.spec.spec_files import read_spec
 
 
 def main(

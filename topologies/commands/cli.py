@@ -11,16 +11,16 @@ import typer
 from typer.core import TyperCommand
 
 from topologies.commands._command import HELP_OPTIONS, StackOption, new_app
-from topologies.docker.engine.docker_cli import docker_command
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
-from topologies.health.diagnosing.preconditions import require_no_crowded_node
-from topologies.health.observing.observation import observe_stack
-from topologies.plan.config_files import trusted_certificates
 from topologies.remedies import Remedy
-from topologies.servers.application_client import primary_name
-from topologies.servers.node_connections import Fleet, Link, endpoint, inside_endpoint
-from topologies.servers.replies import text
-from topologies.stack.inventory import Access, NodeEntry
+lazy from topologies.docker.engine.docker_cli import docker_command
+lazy from topologies.health.diagnosing.preconditions import require_no_crowded_node
+lazy from topologies.health.observing.observation import observe_stack
+lazy from topologies.plan.config_files import trusted_certificates
+lazy from topologies.servers.application_client import primary_name
+lazy from topologies.servers.node_connections import Fleet, Link, endpoint, inside_endpoint
+lazy from topologies.servers.replies import text
+lazy from topologies.stack.inventory import Access, NodeEntry
 
 PASSWORD_VARIABLES = ("REDISCLI_AUTH", "VALKEYCLI_AUTH")
 """The clients read the password from these variables, so it is not in their arguments."""

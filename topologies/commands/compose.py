@@ -10,28 +10,28 @@ import typer
 
 from topologies.commands._command import StackOption
 from topologies.commands._output import make_console
-from topologies.commands.migrate import progress_output, show
-from topologies.compose import forwarder, override
-from topologies.compose.override_file import read_override
 from topologies.compose.project import ComposeProject, choose_service, container_of, projects_sharing, read_project
-from topologies.compose.service import server_of_service
-from topologies.compose.services import Clients, run_compose
-from topologies.docker.engine.docker_client import docker_client
-from topologies.docker.engine.exposure import forwards_from_neighbours
-from topologies.docker.images.image_recipes import FORWARDER_IMAGE
-from topologies.docker.images.provide import provide_image
 from topologies.errors import CheckFailed, ToolkitError, UsageError
-from topologies.health.observing.observation import observe_stack
-from topologies.migration.cut_over import cut_over
-from topologies.migration.record import Record, read_record
-from topologies.migration.same_password import accepts_login_of
-from topologies.migration.source_server import Login
-from topologies.operations.saving import save_copied_keys
-from topologies.plan.nodes import FORWARDER_LABEL
 from topologies.remedies import Advice, Remedy, by_hand
-from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.inventory import Access, Inventory
-from topologies.util.waiting import wait_until
+lazy from topologies.commands.migrate import progress_output, show
+lazy from topologies.compose import forwarder, override
+lazy from topologies.compose.override_file import read_override
+lazy from topologies.compose.service import server_of_service
+lazy from topologies.compose.services import Clients, run_compose
+lazy from topologies.docker.engine.docker_client import docker_client
+lazy from topologies.docker.engine.exposure import forwards_from_neighbours
+lazy from topologies.docker.images.image_recipes import FORWARDER_IMAGE
+lazy from topologies.docker.images.provide import provide_image
+lazy from topologies.health.observing.observation import observe_stack
+lazy from topologies.migration.cut_over import cut_over
+lazy from topologies.migration.record import Record, read_record
+lazy from topologies.migration.same_password import accepts_login_of
+lazy from topologies.migration.source_server import Login
+lazy from topologies.operations.saving import save_copied_keys
+lazy from topologies.plan.nodes import FORWARDER_LABEL
+lazy from topologies.spec.host_names import LOCAL_HOST
+lazy from topologies.util.waiting import wait_until
 
 READY_SECONDS = 60.0
 
@@ -235,7 +235,7 @@ def _cut_over(access: Access, are_stopped: bool, clients: Clients) -> None:
     try:
         with progress_output() as (say, report):
             done = cut_over(access, are_stopped, say, report, before_last_changes=lambda: clients.stop(stack))
-    except (ToolkitError, KeyboardInterrupt):
+    except ToolkitError, KeyboardInterrupt:
         record = read_record(stack)
         if clients.has_stopped and record and record.state == "copying" and not record.users:
             clients.start()

@@ -8,17 +8,17 @@ import typer
 
 from topologies.commands._command import StackOption
 from topologies.commands._output import make_console, print_json
-from topologies.docker.network.direct_addresses import address_warning, fastest_connection
 from topologies.errors import UsageError
-from topologies.health.observing.observation import observe_stack
-from topologies.plan.outputs import with_primary
-from topologies.servers.application_client import primary_name
-from topologies.servers.first_contact import first_contact
-from topologies.spec.checks.standby import can_be_site
 from topologies.spec.user_names import APPLICATION_USER
-from topologies.stack.connection_variables import assignment, url_of, variables, with_login
-from topologies.stack.inventory import Access
-from topologies.stack.stack import Stack
+lazy from topologies.docker.network.direct_addresses import address_warning, fastest_connection
+lazy from topologies.health.observing.observation import observe_stack
+lazy from topologies.plan.outputs import with_primary
+lazy from topologies.servers.application_client import primary_name
+lazy from topologies.servers.first_contact import first_contact
+lazy from topologies.spec.checks.standby import can_be_site
+lazy from topologies.stack.connection_variables import assignment, url_of, variables, with_login
+lazy from topologies.stack.inventory import Access
+lazy from topologies.stack.stack import Stack
 
 CLIENT_HINTS = {
     "standalone": "any client works",

@@ -2,11 +2,11 @@
 
 from topologies.commands._command import JsonOption
 from topologies.commands._output import print_json
-from topologies.docker.engine.docker_client import address_of, is_local
 from topologies.errors import Unreachable
-from topologies.monitoring.image import CONTAINER, PAGE_ADDRESS
-from topologies.monitoring.shared_container import ask, page_directions, watched_stacks
 from topologies.remedies import Blank, Remedy
+lazy from topologies.docker.engine.docker_client import address_of, is_local
+lazy from topologies.monitoring.image import CONTAINER, PAGE_ADDRESS
+lazy from topologies.monitoring.shared_container import ask, page_directions, watched_stacks
 
 
 def main(as_json: JsonOption = False) -> None:

@@ -8,14 +8,14 @@ import typer
 from topologies.commands._command import JsonOption
 from topologies.commands._output import make_console, print_json
 from topologies.commands.drill import REPORTS, new_seed, show_journal, summary_of
-from topologies.drills.definition import find
-from topologies.drills.report.files import create_folder
-from topologies.drills.run_drills import run_unlocked
-from topologies.drills.runner import DrillRequest
 from topologies.errors import ExitCode
 from topologies.remedies import Remedy
-from topologies.testing.start import sandbox
 from topologies.util.plural import plural
+lazy from topologies.drills.definition import find
+lazy from topologies.drills.report.files import create_folder
+lazy from topologies.drills.run_drills import run_unlocked
+lazy from topologies.drills.runner import DrillRequest
+lazy from topologies.testing.start import sandbox
 
 
 def main(

@@ -12,16 +12,16 @@ from pathlib import Path
 from typing import Annotated
 
 import typer
-from rich.progress import Progress, TextColumn, TimeElapsedColumn
+lazy from rich.progress import Progress, TextColumn, TimeElapsedColumn
 
 from topologies.commands._command import JsonOption, StackOption
-from topologies.commands._console import new_table
 from topologies.commands._output import make_console, print_json
-from topologies.data.digest import Comparison, Digest, compare_until_certain, of_data
-from topologies.data.server_digest import Watch
-from topologies.data.stack_digest import StackDigest, digest_stack
 from topologies.errors import ExitCode, UsageError
-from topologies.util.user_files import read_user_json
+lazy from topologies.commands._console import new_table
+lazy from topologies.data.digest import Comparison, Digest, compare_until_certain, of_data
+lazy from topologies.data.server_digest import Watch
+lazy from topologies.data.stack_digest import StackDigest, digest_stack
+lazy from topologies.util.user_files import read_user_json
 
 
 def main(

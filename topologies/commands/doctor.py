@@ -3,14 +3,14 @@
 from collections.abc import Sequence
 from dataclasses import asdict
 
-from rich.text import Text
+lazy from rich.text import Text
 
 from topologies.checks.doctor import MachineCheck, Result, check_machine
 from topologies.commands._command import JsonOption
 from topologies.commands._output import make_console, print_json
-from topologies.docker.engine.late_start import wait_for_engine_service
 from topologies.errors import ExitCode
 from topologies.paths import state_folder
+lazy from topologies.docker.engine.late_start import wait_for_engine_service
 
 COLORS = {Result.OK: "green", Result.NOTE: "yellow", Result.UNKNOWN: "magenta", Result.FAILED: "red"}
 VERDICTS = {

@@ -3,29 +3,29 @@
 from collections.abc import Iterator, Sequence
 from dataclasses import asdict, dataclass
 
-from rich.table import Table
+lazy from rich.table import Table
 
-from topologies.backup.agent.notes import agent_problem
 from topologies.commands._command import JsonOption, StackOption
-from topologies.commands._console import new_table
 from topologies.commands._output import make_console, print_json
-from topologies.docker.state.state_guard import answering_engines
 from topologies.errors import ExitCode, Unreachable
-from topologies.health.diagnosing.diagnosis import diagnose
-from topologies.health.diagnosing.problem_kinds import ProblemKind
-from topologies.health.gather import with_volumes
-from topologies.health.observing.container_drift import container_drift, endpoint_drift
-from topologies.health.observing.drift import Drift, settings_drift
-from topologies.health.observing.endpoint_routes import misrouted_endpoints
-from topologies.health.observing.facts import Facts
-from topologies.health.observing.observation import observe_fleet
-from topologies.provision.lifecycle.unknown_objects import find_unknown
 from topologies.remedies import Advice
-from topologies.servers.node_connections import Fleet
-from topologies.stack.inventory import Inventory
-from topologies.stack.program_project import SavedStack
-from topologies.stack.stack import Stack
 from topologies.util.plural import plural
+lazy from topologies.backup.agent.notes import agent_problem
+lazy from topologies.commands._console import new_table
+lazy from topologies.docker.state.state_guard import answering_engines
+lazy from topologies.health.diagnosing.diagnosis import diagnose
+lazy from topologies.health.diagnosing.problem_kinds import ProblemKind
+lazy from topologies.health.gather import with_volumes
+lazy from topologies.health.observing.container_drift import container_drift, endpoint_drift
+lazy from topologies.health.observing.drift import Drift, settings_drift
+lazy from topologies.health.observing.endpoint_routes import misrouted_endpoints
+lazy from topologies.health.observing.facts import Facts
+lazy from topologies.health.observing.observation import observe_fleet
+lazy from topologies.provision.lifecycle.unknown_objects import find_unknown
+lazy from topologies.servers.node_connections import Fleet
+lazy from topologies.stack.inventory import Inventory
+lazy from topologies.stack.program_project import SavedStack
+lazy from topologies.stack.stack import Stack
 
 
 @dataclass(frozen=True)

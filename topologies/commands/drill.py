@@ -10,40 +10,40 @@ from pathlib import Path
 from typing import Annotated, Any, Literal
 
 import typer
-from rich.console import Console
+lazy from rich.console import Console
 
 from topologies.commands._command import JsonOption, StackOption, new_app
-from topologies.commands._console import new_table
 from topologies.commands._numbers import HIGHEST_RATE, rate_option, seconds_option
 from topologies.commands._output import make_console, print_json
-from topologies.drills import run_drills as drills
-from topologies.drills.definition import catalogue
-from topologies.drills.drill_file import drill_named, json_schema
-from topologies.drills.external.address import Address
 from topologies.drills.external.external_redis import TIMEOUT_SECONDS, ExternalRedis, check_commands, check_options
-from topologies.drills.external.layout import Layout, LoginRefused, discover
-from topologies.drills.external.scenario import Waits, announcement, load_for
-from topologies.drills.faults.heal import heal_stack, wait_until_healed
-from topologies.drills.faults.power_switch import PowerSwitch
-from topologies.drills.judge.verdict import Verdict
-from topologies.drills.leftover_keys import remove_leftover_keys
 from topologies.drills.load.load_plan import KEY_PREFIX, Load, required_acks
-from topologies.drills.lock import drill_lock
-from topologies.drills.report import journal as journals
-from topologies.drills.report.files import COMMAND_LOG
-from topologies.drills.report.journal import Journal, worst_workload_results
-from topologies.drills.run_drills import DrillResult
-from topologies.drills.runner import DrillRequest
 from topologies.drills.user_command import UserCommand, connection_now
-from topologies.drills.workloads.database import parse_postgres_url
-from topologies.drills.workloads.registry import WORKLOADS, choose_workloads
 from topologies.errors import ExitCode, InvalidInput, ToolkitError, UsageError
 from topologies.migration.source_login import LOGIN_ADVICE, PASSWORD, LoginFiles
-from topologies.scripting import read_address
 from topologies.util.plural import plural
-from topologies.util.progress import Report
-from topologies.util.shell_secrets import redact, secrets_in
-from topologies.util.user_files import read_user_text
+lazy from topologies.commands._console import new_table
+lazy from topologies.drills import run_drills as drills
+lazy from topologies.drills.definition import catalogue
+lazy from topologies.drills.drill_file import drill_named, json_schema
+lazy from topologies.drills.external.address import Address
+lazy from topologies.drills.external.layout import Layout, LoginRefused, discover
+lazy from topologies.drills.external.scenario import Waits, announcement, load_for
+lazy from topologies.drills.faults.heal import heal_stack, wait_until_healed
+lazy from topologies.drills.faults.power_switch import PowerSwitch
+lazy from topologies.drills.judge.verdict import Verdict
+lazy from topologies.drills.leftover_keys import remove_leftover_keys
+lazy from topologies.drills.lock import drill_lock
+lazy from topologies.drills.report import journal as journals
+lazy from topologies.drills.report.files import COMMAND_LOG
+lazy from topologies.drills.report.journal import Journal, worst_workload_results
+lazy from topologies.drills.run_drills import DrillResult
+lazy from topologies.drills.runner import DrillRequest
+lazy from topologies.drills.workloads.database import parse_postgres_url
+lazy from topologies.drills.workloads.registry import WORKLOADS, choose_workloads
+lazy from topologies.scripting import read_address
+lazy from topologies.util.progress import Report
+lazy from topologies.util.shell_secrets import redact, secrets_in
+lazy from topologies.util.user_files import read_user_text
 
 app = new_app(help=__doc__)
 

@@ -7,20 +7,20 @@ import typer
 
 from topologies.commands._command import JsonOption, NameOption, new_app, project_of, stack_of
 from topologies.commands._output import make_console, print_json
-from topologies.docker.images.provide import provide_on_hosts
-from topologies.docker.swarm.host_check import find_host_problems, read_hosts, with_network
-from topologies.docker.swarm.membership import join_hosts
 from topologies.errors import ExitCode, InvalidInput, UsageError
-from topologies.operations.converge.return_to_shards import return_to_shards
-from topologies.operations.converge.spread_primaries import spread_primaries
-from topologies.plan.addresses import addressing_of, preferred_index
-from topologies.plan.nodes import CLIENT_IMAGE, image_of, make_plan
-from topologies.provision.lifecycle import host_changes
-from topologies.provision.lifecycle.overdue_host import forget_if_due
-from topologies.spec.checks import check as check_spec
 from topologies.spec.fields.stack import Spec
-from topologies.stack.lock import UPDATE
 from topologies.util.plural import plural
+lazy from topologies.docker.images.provide import provide_on_hosts
+lazy from topologies.docker.swarm.host_check import find_host_problems, read_hosts, with_network
+lazy from topologies.docker.swarm.membership import join_hosts
+lazy from topologies.operations.converge.return_to_shards import return_to_shards
+lazy from topologies.operations.converge.spread_primaries import spread_primaries
+lazy from topologies.plan.addresses import addressing_of, preferred_index
+lazy from topologies.plan.nodes import CLIENT_IMAGE, image_of, make_plan
+lazy from topologies.provision.lifecycle import host_changes
+lazy from topologies.provision.lifecycle.overdue_host import forget_if_due
+lazy from topologies.spec.checks import check as check_spec
+lazy from topologies.stack.lock import UPDATE
 
 app = new_app(help=__doc__)
 

@@ -10,17 +10,17 @@ from typing import Annotated
 
 import typer
 
-from topologies.commands._compose_service import read_service
 from topologies.commands._output import make_console
-from topologies.commands._spec_file import base_of
-from topologies.compose.former_server import FormerServer, read_if_present, server_of_conf
-from topologies.compose.imported_spec import import_spec
-from topologies.compose.project import choose_service, read_project
-from topologies.docker.engine.virtual_machine import hides_containers
 from topologies.errors import InvalidInput, UsageError
 from topologies.remedies import Remedy
-from topologies.spec.stack_name import STACK_NAME
 from topologies.spec.starter import TOPOLOGIES, starter_shape, starter_spec
+lazy from topologies.commands._compose_service import read_service
+lazy from topologies.commands._spec_file import base_of
+lazy from topologies.compose.former_server import FormerServer, read_if_present, server_of_conf
+lazy from topologies.compose.imported_spec import import_spec
+lazy from topologies.compose.project import choose_service, read_project
+lazy from topologies.docker.engine.virtual_machine import hides_containers
+lazy from topologies.spec.stack_name import STACK_NAME
 
 SUFFIXES = (".yaml", ".yml")
 

@@ -9,24 +9,24 @@ import typer
 
 from topologies.commands._command import JsonOption, NameOption, new_app, stack_of
 from topologies.commands._output import make_console, print_json
-from topologies.data.forgotten_files import ForgottenFiles, list_forgotten_files
-from topologies.data.kept_folders import Conflicts, delete_folder, mark_conflicts, mark_merged
-from topologies.data.kept_merge import Decision, Findings, merge_folder
-from topologies.data.log_commands import Key
-from topologies.docker.state.state_guard import current_access
-from topologies.docker.volumes.kept_files import KeptFiles, KeptListing, list_kept_files
 from topologies.errors import CheckFailed, ExitCode, HoldsData, InvalidInput, UsageError
-from topologies.health.diagnosing.preconditions import merge_refusal, require_primaries
-from topologies.health.observing.observation import observe_stack
-from topologies.operations.saving import save_copied_keys
-from topologies.operations.standby.site import Site, answering, other_site
 from topologies.remedies import Advice, Remedy, advised
 from topologies.remedies import as_json as advice_as_json
-from topologies.stack.inventory import Access, Inventory
-from topologies.stack.lock import REPAIR
-from topologies.stack.stack import locks_of
 from topologies.util.byte_sizes import format_bytes
 from topologies.util.plural import plural
+lazy from topologies.data.forgotten_files import ForgottenFiles, list_forgotten_files
+lazy from topologies.data.kept_folders import Conflicts, delete_folder, mark_conflicts, mark_merged
+lazy from topologies.data.kept_merge import Decision, Findings, merge_folder
+lazy from topologies.data.log_commands import Key
+lazy from topologies.docker.state.state_guard import current_access
+lazy from topologies.docker.volumes.kept_files import KeptFiles, KeptListing, list_kept_files
+lazy from topologies.health.diagnosing.preconditions import merge_refusal, require_primaries
+lazy from topologies.health.observing.observation import observe_stack
+lazy from topologies.operations.saving import save_copied_keys
+lazy from topologies.operations.standby.site import Site, answering, other_site
+lazy from topologies.stack.inventory import Access, Inventory
+lazy from topologies.stack.lock import REPAIR
+lazy from topologies.stack.stack import locks_of
 
 KEYS_SHOWN = 20
 

@@ -8,9 +8,9 @@ import typer
 from topologies.commands._command import StackOption
 from topologies.commands._escapes import printable
 from topologies.commands._output import make_console
-from topologies.docker.containers.node_logs import NodeLogs
-from topologies.docker.engine.stack_engines import StackEngines
 from topologies.errors import ExitCode
+lazy from topologies.docker.containers.node_logs import NodeLogs
+lazy from topologies.docker.engine.stack_engines import StackEngines
 
 POLL_SECONDS = 1.0
 ENGINE_TIMEOUT_SECONDS = 15

@@ -4,28 +4,28 @@ import os
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict, dataclass, replace
 
-from docker.errors import DockerException
-from rich.table import Table
-from rich.text import Text
+lazy from docker.errors import DockerException
+lazy from rich.table import Table
+lazy from rich.text import Text
 
-from topologies.checks.examination import examine_stack
 from topologies.commands._command import JsonOption
-from topologies.commands._console import new_table
 from topologies.commands._output import make_console, print_json
-from topologies.commands._status import COLOURS
-from topologies.docker.engine.docker_context import DockerEndpoint, use_endpoint
-from topologies.docker.engine.engine_affinity import engine_of
-from topologies.docker.engine.labelled_stacks import LabelledStack, stacks_on_chosen_engine
 from topologies.errors import ExitCode, ToolkitError, UsageError
-from topologies.health.diagnosing.diagnosis import diagnose
-from topologies.health.diagnosing.problem_types import StackState
 from topologies.remedies import Remedy
-from topologies.stack.find_project import find_project, project_for_files
-from topologies.stack.other_state import SHARING
-from topologies.stack.program_project import noted_programs
-from topologies.stack.pulumi_cli.failures import NoStack
-from topologies.stack.spec_project import SpecStack
-from topologies.stack.stack import Stack
+lazy from topologies.checks.examination import examine_stack
+lazy from topologies.commands._console import new_table
+lazy from topologies.commands._status import COLOURS
+lazy from topologies.docker.engine.docker_context import DockerEndpoint, use_endpoint
+lazy from topologies.docker.engine.engine_affinity import engine_of
+lazy from topologies.docker.engine.labelled_stacks import LabelledStack, stacks_on_chosen_engine
+lazy from topologies.health.diagnosing.diagnosis import diagnose
+lazy from topologies.health.diagnosing.problem_types import StackState
+lazy from topologies.stack.find_project import find_project, project_for_files
+lazy from topologies.stack.other_state import SHARING
+lazy from topologies.stack.program_project import noted_programs
+lazy from topologies.stack.pulumi_cli.failures import NoStack
+lazy from topologies.stack.spec_project import SpecStack
+lazy from topologies.stack.stack import Stack
 
 NOT_UP = "not up"
 OTHER_OWNER = "other owner"

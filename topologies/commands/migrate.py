@@ -19,41 +19,41 @@ from pathlib import Path
 from typing import Annotated, get_args
 
 import typer
-from rich.progress import Progress, TextColumn, TimeElapsedColumn
+lazy from rich.progress import Progress, TextColumn, TimeElapsedColumn
 
 from topologies.commands._chosen_stack import YesOption
 from topologies.commands._command import JsonOption, new_app, project_of, stack_of, stack_option
-from topologies.commands._compose_service import service_address
 from topologies.commands._output import make_console, print_json
-from topologies.compose.project import choose_service, read_project
-from topologies.docker.state.state_guard import current_access
 from topologies.errors import CheckFailed, ToolkitError, Unreachable, UsageError
-from topologies.migration.abandon import abandon
-from topologies.migration.application_changes import application_changes, usage_changes
-from topologies.migration.copy_and_follow import copy_source, foresee_stack_problems
-from topologies.migration.cut_over import Switch, confirm, cut_over, go_back
-from topologies.migration.fitting_spec import FittingSpec, fitting_spec, unfit
-from topologies.migration.module_obstacles import TargetModules
-from topologies.migration.obstacles import foresee_detours, foresee_refusals
-from topologies.migration.release import recorded_source
-from topologies.migration.same_password import password_notes, with_same_password
 from topologies.migration.source import Source, SourceAddress, find_source
-from topologies.migration.source_facts import SourceFacts, read_facts
-from topologies.migration.source_flows import Status, Watch, now_ms
 from topologies.migration.source_login import LOGIN_ADVICE, PASSWORD, SENTINEL_PASSWORD, SENTINEL_USER, LoginFiles, read_login
-from topologies.migration.source_server import Login, SourceLoginRefused
-from topologies.migration.target import stack_as_source
-from topologies.operations.saving import save_copied_keys
-from topologies.provision.lifecycle.confirmation import confirm_replacing
 from topologies.remedies import Remedy, guide
-from topologies.spec.engine_versions import release
-from topologies.spec.fields.stack import Spec, TopologyName
 from topologies.stack.inventory import Access
-from topologies.stack.spec_project import SpecStack
 from topologies.stack.stack import Stack
 from topologies.util.byte_sizes import format_bytes
 from topologies.util.plural import plural
-from topologies.util.progress import Report
+lazy from topologies.commands._compose_service import service_address
+lazy from topologies.compose.project import choose_service, read_project
+lazy from topologies.docker.state.state_guard import current_access
+lazy from topologies.migration.abandon import abandon
+lazy from topologies.migration.application_changes import application_changes, usage_changes
+lazy from topologies.migration.copy_and_follow import copy_source, foresee_stack_problems
+lazy from topologies.migration.cut_over import Switch, confirm, cut_over, go_back
+lazy from topologies.migration.fitting_spec import FittingSpec, fitting_spec, unfit
+lazy from topologies.migration.module_obstacles import TargetModules
+lazy from topologies.migration.obstacles import foresee_detours, foresee_refusals
+lazy from topologies.migration.release import recorded_source
+lazy from topologies.migration.same_password import password_notes, with_same_password
+lazy from topologies.migration.source_facts import SourceFacts, read_facts
+lazy from topologies.migration.source_flows import Status, Watch, now_ms
+lazy from topologies.migration.source_server import Login, SourceLoginRefused
+lazy from topologies.migration.target import stack_as_source
+lazy from topologies.operations.saving import save_copied_keys
+lazy from topologies.provision.lifecycle.confirmation import confirm_replacing
+lazy from topologies.spec.engine_versions import release
+lazy from topologies.spec.fields.stack import Spec, TopologyName
+lazy from topologies.stack.spec_project import SpecStack
+lazy from topologies.util.progress import Report
 
 STACK = "stack:"
 """Prefix of a --from value that names a stack."""

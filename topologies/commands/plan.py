@@ -6,26 +6,26 @@ from pathlib import Path
 from typing import Annotated, Any
 
 import typer
-import yaml
+lazy import yaml
 
 from topologies.commands._command import JsonOption
 from topologies.commands._output import make_console, print_json
-from topologies.commands._spec_file import base_of, name_of_file, overrides_of
 from topologies.errors import ExitCode, InvalidInput
-from topologies.plan.addresses import addressing_of, preferred_index
-from topologies.plan.certificates import certified_names
-from topologies.plan.memory import too_much_for
-from topologies.plan.nodes import make_plan
-from topologies.plan.text_view import plan_data, plan_view
-from topologies.security.ca_folder import ca_folder, read_ca_folder
-from topologies.spec.app_commands import exposure_notes
-from topologies.spec.engine_candidates import as_new_stack, planning_notes
-from topologies.spec.field_paths import may_be_secret, names_in
-from topologies.spec.load import check_document
-from topologies.spec.overrides import overridden
-from topologies.spec.problems import HIDDEN
-from topologies.spec.spec_files import read_spec, spec_document
-from topologies.util.user_files import LARGEST_CONFIGURATION, read_piped_text
+lazy from topologies.commands._spec_file import base_of, name_of_file, overrides_of
+lazy from topologies.plan.addresses import addressing_of, preferred_index
+lazy from topologies.plan.certificates import certified_names
+lazy from topologies.plan.memory import too_much_for
+lazy from topologies.plan.nodes import make_plan
+lazy from topologies.plan.text_view import plan_data, plan_view
+lazy from topologies.security.ca_folder import ca_folder, read_ca_folder
+lazy from topologies.spec.app_commands import exposure_notes
+lazy from topologies.spec.engine_candidates import as_new_stack, planning_notes
+lazy from topologies.spec.field_paths import may_be_secret, names_in
+lazy from topologies.spec.load import check_document
+lazy from topologies.spec.overrides import overridden
+lazy from topologies.spec.problems import HIDDEN
+lazy from topologies.spec.spec_files import read_spec, spec_document
+lazy from topologies.util.user_files import LARGEST_CONFIGURATION, read_piped_text
 
 STDIN = "-"
 PREVIEW = "preview"
@@ -36,7 +36,7 @@ def machine_memory_bytes() -> int | None:
     """Memory of this machine; None when it is unknown."""
     try:
         return os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES")
-    except (ValueError, OSError):
+    except ValueError, OSError:
         return None
 
 

@@ -7,11 +7,11 @@ import typer
 
 from topologies.commands._command import JsonOption, StackOption
 from topologies.commands._output import make_console, print_json
-from topologies.commands.switchover import publish
 from topologies.errors import ExitCode
-from topologies.operations.promotion import promote, promote_by_force
 from topologies.remedies import Remedy
-from topologies.stack.lock import SWITCHOVER
+lazy from topologies.commands.switchover import publish
+lazy from topologies.operations.promotion import promote, promote_by_force
+lazy from topologies.stack.lock import SWITCHOVER
 
 
 def main(

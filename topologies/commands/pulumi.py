@@ -6,10 +6,10 @@ from itertools import pairwise
 import typer
 
 from topologies.commands._command import new_app
-from topologies.docker.engine.engine_affinity import on_its_engine
-from topologies.spec.stack_name import STACK_NAME
-from topologies.stack.find_project import find_project
-from topologies.stack.program_project import ProgramProject
+lazy from topologies.docker.engine.engine_affinity import on_its_engine
+lazy from topologies.spec.stack_name import STACK_NAME
+lazy from topologies.stack.find_project import find_project
+lazy from topologies.stack.program_project import ProgramProject
 
 app = new_app()
 

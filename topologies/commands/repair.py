@@ -8,21 +8,21 @@ from pathlib import Path
 from typing import Annotated, Any
 
 import typer
-from rich.console import Console
+lazy from rich.console import Console
 
 from topologies.commands._command import JsonOption, StackOption
 from topologies.commands._output import make_console, print_json
-from topologies.commands.reshard import show_progress
-from topologies.docker.state.state_guard import current_access
 from topologies.errors import ExitCode, ToolkitError
-from topologies.health.diagnosing.copies import describe_stale
-from topologies.health.diagnosing.problem_types import Problem
-from topologies.health.gather import with_ages
-from topologies.health.observing.observation import observe_stack
-from topologies.monitoring.operations import mark_operation
-from topologies.repair.repair_stages import Assessment, RepairResult, assess, repair
-from topologies.stack.lock import REPAIR
 from topologies.util.plural import plural
+lazy from topologies.commands.reshard import show_progress
+lazy from topologies.docker.state.state_guard import current_access
+lazy from topologies.health.diagnosing.copies import describe_stale
+lazy from topologies.health.diagnosing.problem_types import Problem
+lazy from topologies.health.gather import with_ages
+lazy from topologies.health.observing.observation import observe_stack
+lazy from topologies.monitoring.operations import mark_operation
+lazy from topologies.repair.repair_stages import Assessment, RepairResult, assess, repair
+lazy from topologies.stack.lock import REPAIR
 
 REPORTS = Path("reports")
 """Default folder of repair records, relative to the project."""

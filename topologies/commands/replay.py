@@ -13,26 +13,26 @@ from pathlib import Path
 from typing import Annotated
 
 import typer
-from rich.progress import Progress, TextColumn, TimeElapsedColumn
+lazy from rich.progress import Progress, TextColumn, TimeElapsedColumn
 
-from topologies.backup.restore.by_copy import copy_into_closed_stack
-from topologies.backup.restore.digest_check import not_compared
 from topologies.commands._chosen_stack import YesOption
 from topologies.commands._command import JsonOption, StackOption
 from topologies.commands._output import make_console, print_json
-from topologies.data.copy.copy_snapshots import CopyResult
-from topologies.data.copy.stream import CopyProgress
-from topologies.data.digest import compare
-from topologies.data.scratch_content import SnapshotFile, snapshot_file
-from topologies.data.snapshot_digest import digest_snapshot
-from topologies.docker.state.state_guard import current_access
 from topologies.errors import InvalidInput, UsageError
-from topologies.provision.lifecycle.confirmation import confirm_replacing
-from topologies.servers.closed_for_restore import FILES
-from topologies.stack.inventory import Inventory, database_count
 from topologies.util.byte_sizes import format_bytes
 from topologies.util.plural import plural
-from topologies.util.progress import Report
+lazy from topologies.backup.restore.by_copy import copy_into_closed_stack
+lazy from topologies.backup.restore.digest_check import not_compared
+lazy from topologies.data.copy.copy_snapshots import CopyResult
+lazy from topologies.data.copy.stream import CopyProgress
+lazy from topologies.data.digest import compare
+lazy from topologies.data.scratch_content import SnapshotFile, snapshot_file
+lazy from topologies.data.snapshot_digest import digest_snapshot
+lazy from topologies.docker.state.state_guard import current_access
+lazy from topologies.provision.lifecycle.confirmation import confirm_replacing
+lazy from topologies.servers.closed_for_restore import FILES
+lazy from topologies.stack.inventory import Inventory, database_count
+lazy from topologies.util.progress import Report
 
 SECONDS_BETWEEN_LINES = 5.0
 

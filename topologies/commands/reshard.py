@@ -12,38 +12,38 @@ from dataclasses import replace
 from typing import Annotated, Any
 
 import typer
-from rich.console import Console
-from rich.progress import BarColumn, TextColumn, TimeElapsedColumn
-from rich.progress import Progress as ProgressBar
+lazy from rich.console import Console
+lazy from rich.progress import BarColumn, TextColumn, TimeElapsedColumn
+lazy from rich.progress import Progress as ProgressBar
 
 from topologies.commands._chosen_stack import YesOption
 from topologies.commands._command import JsonOption, NameOption, new_app, stack_of
-from topologies.commands._console import new_table
 from topologies.commands._output import make_console, print_json
-from topologies.docker.state.state_guard import current_access
 from topologies.errors import CheckFailed, UsageError
-from topologies.health.diagnosing.guarantees import WHY_THREE, lacks_voters
-from topologies.health.diagnosing.problem_types import shorten
-from topologies.health.observing.observation import observe_fleet, observe_stack
-from topologies.health.observing.slots import cluster_slots
-from topologies.monitoring.operations import mark_operation
-from topologies.operations.converge.dissolved_shards import dissolved_shards, refound_shards
-from topologies.operations.reshard.description import consequences, headline, outcome
-from topologies.operations.reshard.key_mover import Progress
-from topologies.operations.reshard.move_slots import MoveResult, abort, carry_out, resume
-from topologies.operations.reshard.proposal import Proposal, propose
-from topologies.operations.reshard.readiness import refusing_targets
-from topologies.operations.reshard.slot_plan import Measure, total
-from topologies.operations.reshard.target_replicas import absent_replicas, one_copy_refusal
-from topologies.operations.reshard.throttle import Limits
-from topologies.provision.lifecycle.confirmation import confirm
 from topologies.remedies import Message, Remedy, joined
-from topologies.servers.node_connections import Fleet
-from topologies.stack.inventory import Access, Inventory
-from topologies.stack.lock import RESHARD
-from topologies.stack.stack import locks_of
 from topologies.util.byte_sizes import format_bytes
 from topologies.util.plural import plural
+lazy from topologies.commands._console import new_table
+lazy from topologies.docker.state.state_guard import current_access
+lazy from topologies.health.diagnosing.guarantees import WHY_THREE, lacks_voters
+lazy from topologies.health.diagnosing.problem_types import shorten
+lazy from topologies.health.observing.observation import observe_fleet, observe_stack
+lazy from topologies.health.observing.slots import cluster_slots
+lazy from topologies.monitoring.operations import mark_operation
+lazy from topologies.operations.converge.dissolved_shards import dissolved_shards, refound_shards
+lazy from topologies.operations.reshard.description import consequences, headline, outcome
+lazy from topologies.operations.reshard.key_mover import Progress
+lazy from topologies.operations.reshard.move_slots import MoveResult, abort, carry_out, resume
+lazy from topologies.operations.reshard.proposal import Proposal, propose
+lazy from topologies.operations.reshard.readiness import refusing_targets
+lazy from topologies.operations.reshard.slot_plan import Measure, total
+lazy from topologies.operations.reshard.target_replicas import absent_replicas, one_copy_refusal
+lazy from topologies.operations.reshard.throttle import Limits
+lazy from topologies.provision.lifecycle.confirmation import confirm
+lazy from topologies.servers.node_connections import Fleet
+lazy from topologies.stack.inventory import Access, Inventory
+lazy from topologies.stack.lock import RESHARD
+lazy from topologies.stack.stack import locks_of
 
 PRINT_SECONDS = 2.0
 """Interval between progress lines when the output is not a terminal."""

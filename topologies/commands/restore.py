@@ -12,38 +12,38 @@ from typing import Annotated, Any
 
 import typer
 
-from topologies.backup.job.protocol import Show
-from topologies.backup.job.run_job import JobContainer, run_job
 from topologies.backup.repository.catalogue import LATEST
-from topologies.backup.repository.manifest import Manifest, gaps
-from topologies.backup.restore.by_files import FileRestoreResult, choose_backup
-from topologies.backup.restore.compatibility import require_restorable, require_shard
-from topologies.backup.restore.digest_check import not_compared
-from topologies.backup.restore.expired_keys import expiry_warning
-from topologies.backup.restore.into_running_stack import abandon, restore
-from topologies.backup.restore.options import Proof, RestoreOptions
-from topologies.backup.restore.rebuild_lost_nodes import prepare_blank_nodes, rebuild
-from topologies.backup.restore.shard_count import bring_up, is_new, require_shards, spec_of
-from topologies.backup.stack_backups import StackBackups
 from topologies.commands._chosen_stack import YesOption
 from topologies.commands._command import JsonOption, StackOption
 from topologies.commands._output import make_console, print_json
-from topologies.commands.archive import restore_moment
-from topologies.commands.backup import backups_of
-from topologies.commands.replay import as_data as copy_as_data
-from topologies.commands.replay import show as show_copy
-from topologies.data.copy.copy_snapshots import CopyResult
-from topologies.data.digest import Comparison
-from topologies.docker.state.state_guard import current_access
 from topologies.errors import CheckFailed, Undetermined, UsageError
-from topologies.operations.converge.standby_links import await_standby_after_restore
-from topologies.provision.lifecycle.confirmation import confirm_replacing
-from topologies.servers.closed_for_restore import with_source
-from topologies.stack.inventory import Access
-from topologies.stack.lock import RESTORE
-from topologies.stack.spec_project import SpecStack
-from topologies.stack.stack import Stack
 from topologies.util.plural import plural
+lazy from topologies.backup.job.protocol import Show
+lazy from topologies.backup.job.run_job import JobContainer, run_job
+lazy from topologies.backup.repository.manifest import Manifest, gaps
+lazy from topologies.backup.restore.by_files import FileRestoreResult, choose_backup
+lazy from topologies.backup.restore.compatibility import require_restorable, require_shard
+lazy from topologies.backup.restore.digest_check import not_compared
+lazy from topologies.backup.restore.expired_keys import expiry_warning
+lazy from topologies.backup.restore.into_running_stack import abandon, restore
+lazy from topologies.backup.restore.options import Proof, RestoreOptions
+lazy from topologies.backup.restore.rebuild_lost_nodes import prepare_blank_nodes, rebuild
+lazy from topologies.backup.restore.shard_count import bring_up, is_new, require_shards, spec_of
+lazy from topologies.backup.stack_backups import StackBackups
+lazy from topologies.commands.archive import restore_moment
+lazy from topologies.commands.backup import backups_of
+lazy from topologies.commands.replay import as_data as copy_as_data
+lazy from topologies.commands.replay import show as show_copy
+lazy from topologies.data.copy.copy_snapshots import CopyResult
+lazy from topologies.data.digest import Comparison
+lazy from topologies.docker.state.state_guard import current_access
+lazy from topologies.operations.converge.standby_links import await_standby_after_restore
+lazy from topologies.provision.lifecycle.confirmation import confirm_replacing
+lazy from topologies.servers.closed_for_restore import with_source
+lazy from topologies.stack.inventory import Access
+lazy from topologies.stack.lock import RESTORE
+lazy from topologies.stack.spec_project import SpecStack
+lazy from topologies.stack.stack import Stack
 
 ARCHIVE = "archive"
 """What blank nodes are closed for before a restore of the archive."""

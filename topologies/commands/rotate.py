@@ -9,14 +9,17 @@ import typer
 
 from topologies.commands._command import JsonOption, StackOption
 from topologies.commands._output import make_console, print_json
-from topologies.docker.state.state_guard import current_access
 from topologies.errors import ExitCode, InvalidInput, ToolkitError, UsageError
-from topologies.health.diagnosing.preconditions import require_rotatable
-from topologies.health.observing.observation import Observation, observe_stack
-from topologies.operations.rotation.authority import authority_term
-from topologies.operations.rotation.progress import authority_warning, is_unfinished, is_waiting
-from topologies.operations.rotation.renewal import require_lasting, take_renewed_files
-from topologies.operations.rotation.rotate_secrets import (
+from topologies.operations.rotation.schedule import What, expiring, what_is_due
+from topologies.remedies import Blank, Remedy, advised, by_hand
+from topologies.spec.durations import seconds_of
+lazy from topologies.docker.state.state_guard import current_access
+lazy from topologies.health.diagnosing.preconditions import require_rotatable
+lazy from topologies.health.observing.observation import Observation, observe_stack
+lazy from topologies.operations.rotation.authority import authority_term
+lazy from topologies.operations.rotation.progress import authority_warning, is_unfinished, is_waiting
+lazy from topologies.operations.rotation.renewal import require_lasting, take_renewed_files
+lazy from topologies.operations.rotation.rotate_secrets import (
     Begin,
     all_of,
     new_authority,
@@ -25,13 +28,10 @@ from topologies.operations.rotation.rotate_secrets import (
     revoke_expired,
     rotate,
 )
-from topologies.operations.rotation.schedule import What, expiring, what_is_due
-from topologies.remedies import Blank, Remedy, advised, by_hand
-from topologies.security.ca_folder import CA_KEY, ca_folder
-from topologies.spec.durations import seconds_of
-from topologies.stack.inventory import Access
-from topologies.stack.pending_edits import take_over_settings
-from topologies.stack.stack import Stack
+lazy from topologies.security.ca_folder import CA_KEY, ca_folder
+lazy from topologies.stack.inventory import Access
+lazy from topologies.stack.pending_edits import take_over_settings
+lazy from topologies.stack.stack import Stack
 
 
 def main(

@@ -12,21 +12,21 @@ import typer
 
 from topologies.commands._numbers import seconds_option
 from topologies.commands._output import make_console
-from topologies.commands._spec_file import overrides_of
-from topologies.docker.engine.docker_client import docker_client
-from topologies.docker.images.provide import provide_image
 from topologies.drills.script.fault_methods import FAULT_NAMES
 from topologies.errors import ExitCode, InvalidInput, Undetermined, UsageError
-from topologies.plan.nodes import CLIENT_IMAGE
-from topologies.spec.host_names import LOCAL_HOST
-from topologies.spec.overrides import apply_overrides
-from topologies.spec.yaml_reader import YamlDocument
-from topologies.testing.specs import TOPOLOGIES
-from topologies.testing.start import remove_abandoned_sandboxes, sandbox
-from topologies.throwaway.empty import empty_sandbox
-from topologies.throwaway.isolation import without_connection
+lazy from topologies.commands._spec_file import overrides_of
+lazy from topologies.docker.engine.docker_client import docker_client
+lazy from topologies.docker.images.provide import provide_image
 lazy from topologies.drills.first_use import FirstUse
+lazy from topologies.plan.nodes import CLIENT_IMAGE
+lazy from topologies.spec.host_names import LOCAL_HOST
+lazy from topologies.spec.overrides import apply_overrides
+lazy from topologies.spec.yaml_reader import YamlDocument
 lazy from topologies.testing.running import Sandbox
+lazy from topologies.testing.specs import TOPOLOGIES
+lazy from topologies.testing.start import remove_abandoned_sandboxes, sandbox
+lazy from topologies.throwaway.empty import empty_sandbox
+lazy from topologies.throwaway.isolation import without_connection
 
 WITHOUT_TARGET = ("switchover", "reshard")
 NETWORK_FAULTS = ("isolate", "slow-link")

@@ -12,8 +12,8 @@ import typer
 
 from topologies.commands._command import JsonOption, StackOption
 from topologies.errors import ExitCode
-from topologies.stack.spec_project import SpecStack
 lazy from topologies.commands._status_run import show_status
+lazy from topologies.stack.spec_project import SpecStack
 
 
 def main(

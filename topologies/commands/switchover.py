@@ -8,16 +8,16 @@ import typer
 from topologies.commands._command import JsonOption, StackOption
 from topologies.commands._output import make_console, print_json
 from topologies.errors import ExitCode, ToolkitError
-from topologies.health.observing.observation import observe_stack
-from topologies.operations.converge.hand_back import sole_primary
-from topologies.operations.switchover import Switched, switchover
-from topologies.provision.lifecycle.publishing import publish_primary
 from topologies.remedies import Remedy
-from topologies.servers.node_connections import endpoint
-from topologies.stack.inventory import Access
-from topologies.stack.lock import SWITCHOVER
-from topologies.stack.program_project import SavedStack
-from topologies.stack.stack import Stack
+lazy from topologies.health.observing.observation import observe_stack
+lazy from topologies.operations.converge.hand_back import sole_primary
+lazy from topologies.operations.switchover import Switched, switchover
+lazy from topologies.provision.lifecycle.publishing import publish_primary
+lazy from topologies.servers.node_connections import endpoint
+lazy from topologies.stack.inventory import Access
+lazy from topologies.stack.lock import SWITCHOVER
+lazy from topologies.stack.program_project import SavedStack
+lazy from topologies.stack.stack import Stack
 
 
 def main(

@@ -11,23 +11,23 @@ from pathlib import Path
 from typing import Annotated, Any
 
 import typer
-from rich.console import Console
+lazy from rich.console import Console
 
-from topologies.checks.examination import examine_stack
-from topologies.checks.verify import Verification, check_stack, write_junit
 from topologies.commands._command import JsonOption, NameOption, stack_of
-from topologies.commands._console import new_table
 from topologies.commands._output import make_console, print_json
-from topologies.commands._spec_file import overrides_of
-from topologies.docker.engine.tunnel import reach_stack
 from topologies.errors import ExitCode, Unreachable, UsageError
-from topologies.health.diagnosing.diagnosis import diagnose
-from topologies.health.observing.observation import observe_stack
-from topologies.stack.inventory import Access
-from topologies.stack.stack import Stack
 from topologies.util.plural import plural
+lazy from topologies.checks.examination import examine_stack
+lazy from topologies.checks.verify import Verification, check_stack, write_junit
 lazy from topologies.commands import drill
+lazy from topologies.commands._console import new_table
+lazy from topologies.commands._spec_file import overrides_of
 lazy from topologies.commands._verify_file import report_name, verify_file
+lazy from topologies.docker.engine.tunnel import reach_stack
+lazy from topologies.health.diagnosing.diagnosis import diagnose
+lazy from topologies.health.observing.observation import observe_stack
+lazy from topologies.stack.inventory import Access
+lazy from topologies.stack.stack import Stack
 
 MAX_FAILURES_SHOWN = 40
 VERDICTS = {ExitCode.OK: "as declared", ExitCode.MISSED: "NOT as declared", ExitCode.UNKNOWN: "unknown"}

@@ -75,7 +75,7 @@ def _busy(containers: StackContainers) -> Busy:
 def _labels(containers: StackContainers) -> dict[str, str]:
     try:
         labels: dict[str, str] = containers.client.containers.get(lock_name(containers.inventory.stack)).labels
-    except (NotFound, APIError):
+    except NotFound, APIError:
         return {}
     return labels
 

@@ -237,7 +237,7 @@ def _read_key(file: Path) -> Any:
             f"{file} is protected by a passphrase, which `up` cannot ask for; decrypt it into a file that only you can read: "
             f"(umask 077; openssl pkey -in {file} -out NEW)"
         ) from None
-    except (ValueError, UnsupportedAlgorithm):
+    except ValueError, UnsupportedAlgorithm:
         raise InvalidInput(
             f"{file} holds no private key; use a PEM file, which begins with -----BEGIN PRIVATE KEY-----"
         ) from None

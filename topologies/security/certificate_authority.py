@@ -86,7 +86,7 @@ def has_signed(authority: x509.Certificate, certificate: x509.Certificate) -> bo
     """Whether the signature is that of this authority; others may have the same name."""
     try:
         certificate.verify_directly_issued_by(authority)
-    except (ValueError, TypeError, InvalidSignature, UnsupportedAlgorithm):
+    except ValueError, TypeError, InvalidSignature, UnsupportedAlgorithm:
         return False
     return True
 

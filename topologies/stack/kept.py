@@ -145,7 +145,7 @@ def _packed(record: Kept) -> str:
 def _unpacked(key: str, text: str) -> Kept:
     try:
         return Kept.model_validate_json(zlib.decompress(base64.b64decode(text)))
-    except (ValueError, zlib.error):
+    except ValueError, zlib.error:
         raise InvalidInput(
             advised(
                 f"the tag {tag_name(key)} of this Pulumi stack is damaged; it had the passwords of kept data",

@@ -10,21 +10,8 @@
 The names are loaded on first use, because every run of pytest imports this package for its plugin.
 """
 
-import importlib
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from topologies.testing.factory import SandboxFactory
-    from topologies.testing.running import Sandbox
-    from topologies.testing.start import DockerUnavailable, sandbox
+lazy from topologies.testing.factory import SandboxFactory
+lazy from topologies.testing.running import Sandbox
+lazy from topologies.testing.start import DockerUnavailable, sandbox
 
 __all__ = ["DockerUnavailable", "Sandbox", "SandboxFactory", "sandbox"]
-_MODULES = {"DockerUnavailable": "start", "Sandbox": "running", "SandboxFactory": "factory", "sandbox": "start"}
-
-
-if not TYPE_CHECKING:  # a type checker would accept every misspelled name
-
-    def __getattr__(name: str) -> object:
-        if name in _MODULES:
-            return getattr(importlib.import_module(f"{__name__}.{_MODULES[name]}"), name)
-        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

@@ -1,6 +1,7 @@
 """The fixture and marker `redis_sandbox`, and the fixtures `redis_sandbox_factory` and `redis_nodes`.
 
 pytest imports this module at every start, so it imports nothing but pytest until a test uses a fixture.
+`lazy import` would not do that, because pytest reads every name of a plugin.
 """
 
 from collections.abc import Generator, Iterator

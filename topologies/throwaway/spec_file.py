@@ -87,7 +87,7 @@ def _needs_production(problem: SpecFinding) -> bool:
 def _is_readable(name: str) -> bool:
     try:
         read_pem(Path(name).expanduser())
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False
     return True
 

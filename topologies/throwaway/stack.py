@@ -45,6 +45,7 @@ from topologies.throwaway.names import new_name
 from topologies.throwaway.network import claim_network
 from topologies.throwaway.removal import SANDBOX, remove_abandoned, remove_stack
 from topologies.util.progress import Report
+lazy from topologies.throwaway.ready import make_ready
 
 AT_ONCE = 8
 
@@ -143,12 +144,12 @@ def _start(client: Any, pool: Executor, plan: Plan, held: ExitStack) -> Throwawa
     _finish(pool.submit(start, container) for container in first)
     lease = pool.submit(held.enter_context, hold_lease(client, plan.carrier))
     others = [pool.submit(start, container) for container in containers if container not in first]
-    from topologies.throwaway.ready import make_ready  # noqa: PLC0415 - slow, so it loads while Docker works
+    finish_setup = make_ready  # its import is slow, so it loads here, while Docker works
 
     _finish([lease, tunnel, *others])
     secrets = new_secrets.result()
     image_id = client.api.inspect_image(plan.image)["Id"]
-    observation = make_ready(_access(plan, secrets, image_id, ""))
+    observation = finish_setup(_access(plan, secrets, image_id, ""))
     version = " ".join(sorted({node.info.version for node in observation.nodes if node.info}))
     connection = outputs.connection(plan, secrets.passwords, secrets.certificates.ca)
     return ThrowawayStack(_access(plan, secrets, image_id, version), connection)

@@ -174,7 +174,7 @@ def visible_keys(access: Access) -> int | None:
     try:
         client = application_client(access)
         return sum(1 for _ in client.scan_iter(count=1000))
-    except (redis.RedisError, ToolkitError, OSError):
+    except redis.RedisError, ToolkitError, OSError:
         return None
     finally:
         if client is not None:

@@ -50,7 +50,7 @@ class Writer(threading.Thread):
             try:
                 self.client.rpush(KEY, number)
                 self.acknowledged[number] = time.monotonic()
-            except (redis.RedisError, RedisClusterException):
+            except redis.RedisError, RedisClusterException:
                 time.sleep(0.05)
             self.longest_wait = max(self.longest_wait, time.monotonic() - sent)
             if self.is_done.wait(0.002):

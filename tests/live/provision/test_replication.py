@@ -99,5 +99,5 @@ def accepts(link: Link) -> bool:
     try:
         link.ensure_ours()
         return link.ask("SET", "alone", "1") == "OK"
-    except (Refused, Unreachable):
+    except Refused, Unreachable:
         return False

@@ -74,6 +74,6 @@ def test_a_primary_that_came_back_in_the_middle_of_its_failover_acknowledges_not
 def acknowledges(link: Link) -> bool:
     try:
         link.ask("SET", "late", "1")
-    except (Refused, Unreachable):
+    except Refused, Unreachable:
         return False
     return True

@@ -56,7 +56,7 @@ def rebuild(access: Access, backup: str, report: Report, former: Sequence[Slots]
     _close_blank_nodes(access, backup, [node.name for node in missing])
     try:
         changes = update_stack(origin_of(access), refresh=True)
-    except (Busy, Unreachable):
+    except Busy, Unreachable:
         raise
     except ToolkitError:  # `up` refuses slots without any copy: only a backup can bring them back
         if engines.absent(missing) or not prepare_blank_nodes(access, backup, report, former):

@@ -44,7 +44,7 @@ def copy_in_parts(session: BinaryConnection, target: TargetConnection, key: byte
     write(("DEL", key))
     try:
         _copy_elements(session, write, key, kind)
-    except (Refused, CheckFailed):
+    except Refused, CheckFailed:
         if session.ask("EXISTS", key):
             raise
         write(("DEL", key))  # it has expired meanwhile

@@ -42,7 +42,7 @@ def pack(entry: str, libraries: Iterable[str] = ()) -> bytes:
                 zipfile.ZipInfo(file.relative_to(folder).as_posix(), ZIP_TIME), file.read_bytes(), zipfile.ZIP_DEFLATED
             )
 
-        for file in _needed_files(entry):
+        for file in needed_files(entry):
             add(file, PROJECT_FOLDER)
         for name in libraries:
             library = _library(name)
@@ -54,7 +54,8 @@ def pack(entry: str, libraries: Iterable[str] = ()) -> bytes:
 
 
 @cache
-def _needed_files(entry: str) -> tuple[Path, ...]:
+def needed_files(entry: str) -> tuple[Path, ...]:
+    """The files of the module `entry` and of all that it imports from this package."""
     found: set[Path] = set()
     pending = [entry]
     while pending:

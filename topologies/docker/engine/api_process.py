@@ -93,7 +93,7 @@ def _receive(connection: socket.socket, output: bytearray) -> bool:
         data = connection.recv(CHUNK_BYTES)
     except NOT_READY:
         return True
-    except (ConnectionResetError, ssl.SSLEOFError):
+    except ConnectionResetError, ssl.SSLEOFError:
         return False
     output += data
     return bool(data)

@@ -66,7 +66,7 @@ def read_kernel(container: str, engine: str = LOCAL_HOST) -> dict[str, str]:
             timeout=READ_SECONDS,
             check=False,
         )
-    except (OSError, subprocess.TimeoutExpired):
+    except OSError, subprocess.TimeoutExpired:
         return {}
     return parse_kernel(answer.stdout)
 

@@ -78,7 +78,7 @@ def _look(address: Address, server: Server) -> ServerView | None:
         with connect(address, server, LOOK_TIMEOUTS) as client:
             view = ServerView.of(read_info(client))
             return view if view.is_primary is not None else replace(view, is_primary=_is_primary_by_hello(client))
-    except (redis.RedisError, OSError):
+    except redis.RedisError, OSError:
         return None
 
 
@@ -101,7 +101,7 @@ def count_keys(address: Address, first: Layout) -> int | None:
         try:
             with connect(address, primary, LOOK_TIMEOUTS, database=layout.database) as client:
                 total += int(client.dbsize())
-        except (redis.RedisError, OSError):
+        except redis.RedisError, OSError:
             return None
     return total
 

@@ -72,7 +72,7 @@ class ClientProcess:
             view = memoryview(line + b"\n")
             while view:
                 view = view[self._process.stdin.write(view) :]
-        except (OSError, ValueError):  # ValueError: closed before
+        except OSError, ValueError:  # ValueError: closed before
             raise LoadFailed(f"{self.name} ended: {self._last_message}") from None
 
     def wait_answer(self, seconds: float) -> dict[str, Any]:

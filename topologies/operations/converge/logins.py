@@ -25,7 +25,7 @@ def restore_logins_and_addresses(access: Access, fleet: Fleet, report: Report) -
     try:
         restore_users(access, fleet, report)
         complete = True
-    except (Unreachable, Refused):
+    except Unreachable, Refused:
         complete = False
     _restore_connection_parameters(access, fleet, report)
     _restore_sentinel_login(access, fleet, report)

@@ -112,7 +112,7 @@ def migrate(fleet: Fleet, method: Method, cluster: ClusterSlots, moves: Sequence
     """
     try:
         _migrate(fleet, method, cluster, moves, meanwhile)
-    except (TimedOut, Busy):  # a node may only be busy with a large key, and the lock's new holder decides by itself
+    except TimedOut, Busy:  # a node may only be busy with a large key, and the lock's new holder decides by itself
         raise
     except ToolkitError:
         if method == "redis":  # its targets would go on, or try again with a source that has restarted and lost its guards

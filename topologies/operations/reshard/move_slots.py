@@ -208,7 +208,7 @@ class _Run:
                 else:
                     entry = self._guard_imports(cluster, entry, method, moves)
                     self._move_whole_slots(cluster, method, moves, sizes, progress)
-            except (CheckFailed, Busy):
+            except CheckFailed, Busy:
                 raise
             except ToolkitError as error:
                 fruitless = 0 if progress and progress.slots > before else fruitless + 1

@@ -14,6 +14,7 @@ from topologies.plan.endpoints import planned_endpoints
 from topologies.plan.nodes import Plan
 from topologies.provision.preflight.survey import Clients
 from topologies.provision.preflight.update import Update
+lazy from topologies.provision.preflight.change_preview import only_copies
 
 
 def with_open_containers(update: Update, clients: Clients, is_deployed: bool) -> Update:
@@ -27,8 +28,6 @@ def with_open_containers(update: Update, clients: Clients, is_deployed: bool) ->
     (host,) = update.hosts
     staying = tuple(outdated_only_by_exposure(plan, host))
     if staying and not is_deployed:
-        from topologies.provision.preflight.change_preview import only_copies  # noqa: PLC0415 - it loads the Redis client
-
         at_risk = only_copies(clients[host.docker_host], host, plan)
         staying = tuple(container for container in staying if container in at_risk)
     if not staying:

@@ -94,7 +94,7 @@ def _state() -> State:
     home = running_home()
     try:
         return home.export() if home.is_callable else {}
-    except (NoStack, NoPassphrase):
+    except NoStack, NoPassphrase:
         return {}
 
 

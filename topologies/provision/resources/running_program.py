@@ -32,7 +32,7 @@ def exported_state() -> State | None:
         return None
     try:
         return home.export()
-    except (NoStack, NoPassphrase):  # an inline program gets neither the backend nor the passphrase of its workspace
+    except NoStack, NoPassphrase:  # an inline program gets neither the backend nor the passphrase of its workspace
         return None
 
 

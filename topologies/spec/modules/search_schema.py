@@ -73,7 +73,7 @@ class Schema:
         try:
             schema = cls(tuple(_index_options(info)), tuple(map(Attribute.of, info[b"attributes"])))
             schema.words()
-        except (KeyError, TypeError, ValueError, StopIteration):
+        except KeyError, TypeError, ValueError, StopIteration:
             return None
         return schema
 

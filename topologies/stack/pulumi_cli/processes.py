@@ -42,7 +42,7 @@ def parse_lock(path: Path, text: str) -> PulumiLock:
     try:
         data = json.loads(text)
         return PulumiLock(int(data["pid"]), str(data["hostname"]), str(data["username"]), str(data["timestamp"]))
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         raise InvalidInput(f"the lock file {path} is damaged; if no Pulumi runs, delete it") from None
 
 

@@ -176,6 +176,6 @@ def _ping(session: Session, seconds: float) -> None:
             raise SshError(f"the shell there prints {head.raw.splitlines()[0].decode(errors='replace')!r} at each login")
         for _ in body(head, session.output):
             pass
-    except (EOFError, ConnectionError, ValueError):
+    except EOFError, ConnectionError, ValueError:
         raise SshError(session.last_error() or "the connection has ended") from None
     session.login.heard = time.monotonic()

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from toolchain import container_modules
 from topologies.docker.containers.container_code import pack
 from topologies.drills.load.launcher import CLIENTS, LIMITS, POSTGRES, WATCHER, WORKLOADS
 from topologies.errors import ToolkitError
@@ -69,11 +70,12 @@ def test_a_library_that_is_not_installed_is_named() -> None:
         pack(WORKLOADS, ["no_such_library"])
 
 
-@pytest.mark.parametrize("entry", [CLIENTS, WATCHER, WORKLOADS, RECEIVER, *BACKUP_JOBS, *AGENTS])
-def test_the_python_of_the_images_can_parse_it(entry: str) -> None:
-    with zipfile.ZipFile(io.BytesIO(pack(entry))) as found:
-        trees = {
-            name: ast.parse(found.read(name), name, feature_version=(3, 13)) for name in found.namelist() if name.endswith(".py")
-        }
-    lazy = {name for name, tree in trees.items() for node in ast.walk(tree) if getattr(node, "is_lazy", False)}
+def test_the_python_of_the_images_can_parse_it() -> None:
+    trees = {file: ast.parse(file.read_bytes(), file, feature_version=(3, 13)) for file in container_modules.modules()}
+    lazy = {file for file, tree in trees.items() for node in ast.walk(tree) if getattr(node, "is_lazy", False)}
     assert lazy == set(), "these modules run on Python 3.13, which has no `lazy import`"
+
+
+def test_the_linters_know_every_module_that_runs_in_a_container() -> None:
+    assert {CLIENTS, WATCHER, WORKLOADS, RECEIVER, *BACKUP_JOBS, *AGENTS} <= set(container_modules.programs())
+    assert container_modules.FILE.read_text() == container_modules.text(), "write it again: make generate"
