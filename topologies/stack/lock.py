@@ -10,6 +10,7 @@ import os
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext, suppress
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from topologies.errors import Busy
 from topologies.paths import state_folder
@@ -17,6 +18,9 @@ from topologies.stack.pulumi_cli.backend import pulumi_home
 from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.util.file_locks import try_lock
 from topologies.util.progress import Report
+
+if TYPE_CHECKING:
+    from topologies.stack.stack import Stack
 
 UPDATE = "update"
 """Whatever changes a stack through Pulumi: `up`, `down`, each phase of a rotation."""
@@ -52,13 +56,21 @@ OWN_DRILL = "REDIS_TOPOLOGIES_OWN_DRILL"
 """Environment variable: the stack whose drill this process is a part of. A drill runs updates and restores itself."""
 LOCKS = "redis-topologies-locks"
 
+watchers: "list[Callable[[Stack, str], None]]" = []
+"""Each is called with the stack and the task whenever this process has taken a lock, and so is about to work on that stack."""
+
 
 class Locks:
-    """The locks of the stack `name`, which Pulumi's stack `home` holds. A throwaway stack has no home."""
+    """The locks of the stack `name`, which Pulumi's stack `home` holds. A throwaway stack has no home and no `stack`."""
 
     def __init__(
-        self, name: str, home: PulumiStack | None = None, announce: Callable[[], AbstractContextManager[None]] = nullcontext
+        self,
+        name: str,
+        home: PulumiStack | None = None,
+        announce: Callable[[], AbstractContextManager[None]] = nullcontext,
+        stack: "Stack | None" = None,
     ) -> None:
+        self._stack = stack
         self._name = name
         self._announce = announce
         self._home = home
@@ -97,6 +109,9 @@ class Locks:
                 held.enter_context(self._as_own_drill())
             if self._home:
                 self._home.forget()  # the previous holder may have changed the stack
+            if self._stack:
+                for watcher in watchers:
+                    watcher(self._stack, task)
             if task in ANNOUNCED:
                 held.enter_context(self._announce())
             yield
