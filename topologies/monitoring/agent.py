@@ -129,11 +129,13 @@ class Agent:
             program.wait(STOP_SECONDS)
 
     def answer(self, path: str) -> str:
-        """Answer Prometheus, or a command that asks for the state of a stack. Raises OSError."""
+        """Answer Prometheus, or a command that asks for the state or the history of a stack. Raises OSError."""
         request = urlsplit(path)
         parameters = {name: values[0] for name, values in parse_qs(request.query).items()}
         if request.path == "/scrape":
             return self._scrape(path, parameters.get("target", ""))
+        if request.path in ("/api/v1/query", "/api/v1/query_range"):  # Commands do not know at which address Prometheus listens.
+            return fetch(self._prometheus, path)
         if request.path == "/state":
             return json.dumps(self._state(parameters.get("stack", "")))
         return self._roles.ask() + stack_metrics(self._stacks) + "".join(self._deliveries.metrics())

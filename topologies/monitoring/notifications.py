@@ -80,11 +80,16 @@ def find_container(client: Any) -> Any:
 
 def read_state(container: Any, stack: str) -> State:
     """Raises Unreachable while the container does not answer, or runs a release that cannot tell."""
-    answer = _request(container, image.AGENT_PORT, f"/state?stack={stack}")
+    state = State.model_validate_json(_ask_agent(container, stack, f"/state?stack={stack}"))
+    return state.model_copy(update={"silences": [silence for silence in state.silences if silence.is_for(stack)]})
+
+
+def _ask_agent(container: Any, stack: str, path: str) -> str:
+    """An agent answers with its metrics where it does not know the path."""
+    answer = _request(container, image.AGENT_PORT, path)
     if not answer.startswith("{"):
         raise OlderRelease("the monitoring container runs an earlier release", Remedy.UP(stack, when="to replace it"))
-    state = State.model_validate_json(answer)
-    return state.model_copy(update={"silences": [silence for silence in state.silences if silence.is_for(stack)]})
+    return answer
 
 
 def _request(container: Any, port: int, path: str, method: str = "GET", body: object = None) -> str:
@@ -117,6 +122,10 @@ class Notifications:
         if state.registration is None:
             raise Unreachable(f"monitoring does not know stack {self._stack}", Remedy.UP(self._stack))
         return state
+
+    def ask_prometheus(self, path: str) -> str:
+        """The answer to a query, as JSON."""
+        return _ask_agent(self._container, self._stack, path)
 
     def test(self) -> dict[str, str | None]:
         """Send a test alert. Returns by receiver: "" if it arrived, else the error; None if that is not known in time."""
