@@ -9,6 +9,7 @@ from pydantic import ValidationError
 from tests.program.record import TOPOLOGIES
 from tests.program.test_components import plan_of, register
 from tests.program.test_hosts import HOSTS
+from topologies.provision.lifecycle.deployed_objects import declared_name
 from topologies.spec.fields.stack import Spec
 
 FEATURES = {
@@ -67,3 +68,5 @@ def test_every_node_is_declared(topology, names):
     recorder, outputs = register(plan)
     assert {node.name for node in plan.nodes} <= recorder.of_type("Container").keys()
     assert [node["name"] for node in outputs["inventory"]["nodes"]] == [node.name for node in plan.nodes]
+    for resource_name, inputs in recorder.of_type("Container").items():  # `up` gives each container this name back
+        assert inputs["name"] == declared_name(plan.stack, resource_name, inputs)

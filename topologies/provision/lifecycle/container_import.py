@@ -10,11 +10,10 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from topologies.backup.docker_objects import file_server_container
 from topologies.docker.containers.revision import IMPORTED, REVISION_LABEL
 from topologies.docker.containers.revival import networks_of
 from topologies.plan.nodes import LABEL_PREFIX
-from topologies.provision.lifecycle.deployed_objects import CONTAINER_TYPE, deployed_objects
+from topologies.provision.lifecycle.deployed_objects import CONTAINER_TYPE, ON_EVERY_HOST, deployed_objects
 from topologies.stack.absent_hosts import HOST_PROVIDER, name_of, provider_of
 from topologies.stack.kept import CONVERGENCE_TYPE, CREDENTIALS_TYPE
 from topologies.stack.state_resources import Resource, State, in_dependency_order, own_resources, resources_in
@@ -108,8 +107,7 @@ def _urn(container: LiveContainer, stack: str, own: Sequence[Resource], provider
     credentials = next(resource for resource in own if resource["type"] == CREDENTIALS_TYPE)
     prefix = name_of(credentials).removesuffix("credentials")
     name = container.declared_name.removeprefix(f"redis-{stack}-")
-    is_on_every_host = name == "carrier" or container.declared_name == file_server_container(stack)
-    if is_on_every_host and provider.startswith(f"{prefix}{HOST_PROVIDER}"):
+    if name in ON_EVERY_HOST and provider.startswith(f"{prefix}{HOST_PROVIDER}"):
         name += "-" + provider.removeprefix(f"{prefix}{HOST_PROVIDER}")
     return f"{credentials['urn'].partition(CREDENTIALS_TYPE)[0]}{CONTAINER_TYPE}::{prefix}{name}"
 

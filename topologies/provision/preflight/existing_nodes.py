@@ -59,7 +59,12 @@ def renamed_nodes(plan: Plan, state: EngineState) -> Iterator[Message]:
     for found in own_containers(plan, state):
         node = found.labels.get(f"{LABEL_PREFIX}.node")
         if node and found.name != (name := f"redis-{plan.stack}-{node}"):
-            yield advised(f"{name} was renamed to {found.name}", Remedy.UP(plan.stack, when="to give it its name back"))
+            host = plan.spec.hosts.get(found.docker_host)
+            yield advised(
+                f"{name} was renamed to {found.name}",
+                Remedy.UP(plan.stack, when="to give it its name back"),
+                Remedy.DOCKER(host.docker if host else None, "rename", found.name, name, when="to change nothing else"),
+            )
 
 
 def present_endpoints(plan: Plan, state: EngineState) -> dict[str, dict[str, Any]]:
