@@ -59,6 +59,7 @@ from topologies.stack.spec_project import PREVIEW_VARIABLE, SpecProject
 from topologies.stack.stack_config import OWNER_KEY, PROJECT
 from topologies.util.byte_sizes import format_bytes
 lazy from topologies.monitoring.receiver_check import require_valid_receivers
+lazy from topologies.provision.forecast.announce import announce_forecast
 
 
 def run() -> None:
@@ -128,7 +129,7 @@ def prepare_spec(spec: Spec, instance: Instance, is_deployed: bool = False) -> T
     if not (spec.network.publish or spec.hosts):
         require_route_from_container(stack, update.plan.subnet)
     check_with_servers(update, clients)
-    _announce_replacements(update)
+    _announce_open_and_moving(update)
     _prepare_folders(update.plan, clients, is_deployed)
 
     receivers = receivers_as_deployed(stack) if is_deployed and spec.monitoring else None
@@ -139,6 +140,7 @@ def prepare_spec(spec: Spec, instance: Instance, is_deployed: bool = False) -> T
         receivers=receivers,
         deployed=instance.resources,
         check_replacement=partial(_check_replacement, update, instance, clients),
+        announce=partial(_announce, update, clients),
     )
 
 
@@ -149,7 +151,12 @@ def _check_replacement(update: Update, instance: Instance, clients: Clients, con
     _check_unknown_containers(update, instance.recorded)
     _check_retained_nodes(update, instance.recorded)
     require_fitting_data(update, clients)
-    pulumi.log.info(_describe_replacement(update, " for a transform"))
+
+
+def _announce(update: Update, clients: Clients, args: TopologyArgs, transformed: Collection[str]) -> None:
+    """A preview always asks the servers. An update that has no known reason to stop a node saves that time."""
+    if update.has_data_nodes and (pulumi.runtime.is_dry_run() or update.affects_data or transformed):
+        announce_forecast(update, clients, args, transformed)
 
 
 def topology_args(update: Update) -> TopologyArgs:
@@ -248,10 +255,8 @@ def _announce_changed_fields(spec: Spec, instance: Instance) -> None:
         pulumi.log.info(f"~ {change.path}: {change.old} => {change.new} (stack {instance.stack})")
 
 
-def _announce_replacements(update: Update) -> None:
+def _announce_open_and_moving(update: Update) -> None:
     plan = update.plan
-    if update.replaced:
-        pulumi.log.info(_describe_replacement(update))
     if plan.left_open:
         reason = f"other machines can still connect to {', '.join(plan.left_open)}"
         pulumi.log.warn(str(advised(reason, Remedy.STATUS(plan.stack, when="to see what helps"))))
@@ -260,17 +265,6 @@ def _announce_replacements(update: Update) -> None:
     if temporary := update.shape_change.temporary:
         listed = ", ".join(node.name for node in temporary)
         pulumi.log.info(f"{listed} are temporary replicas of an interrupted replacement; they are removed at the end")
-
-
-def _describe_replacement(update: Update, reason: str = "") -> str:
-    names = {node.container: node.name for node in update.plan.nodes}
-    replaced = [names[container] for container in update.replacement_order if container in update.replaced]
-    if len(replaced) == 1:
-        return f"stack {update.plan.stack}: {replaced[0]} is replaced{reason}"
-    return (
-        f"stack {update.plan.stack}: {', '.join(replaced)} are replaced{reason} one after the other, in this order, each when "
-        "all others are in sync"
-    )
 
 
 def _prepare_folders(plan: Plan, clients: Clients, is_deployed: bool) -> None:

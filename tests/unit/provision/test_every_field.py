@@ -1,15 +1,20 @@
 """For every field of a spec and each form of its value, a change is refused, is applied live, or passes the gate.
 
-What a container must have is taken from the request with which Docker would create it, which the decision does not use.
+What a container must have is taken from the request with which Docker would create it, which the decision does not use. The
+forecast must name the same nodes. `tests/live/provision/test_dry_run.py` compares it with real updates.
 """
 
 import pytest
 
 from tests.existing import descriptions, hosts_after, labels_of_release_0_7, labels_of_this_release
+from tests.spec_changes import ELSEWHERE, STORIES
 from tests.spec_forms import HOSTS, forms_by_field, plan_of, with_value
+from tests.unit.provision.test_forecast import healthy_facts
 from topologies.docker.containers.container_description import api_config
 from topologies.docker.containers.revision import is_outdated
 from topologies.plan import outputs
+from topologies.provision.forecast.clients import effects
+from topologies.provision.forecast.steps import Handover, Stops, Way, steps
 from topologies.provision.preflight.update import Update, refusals
 from topologies.provision.program import topology_args
 
@@ -67,7 +72,20 @@ def assert_outcome(before, after, own_labels):
     moved = {name for host, name in new if former_places.get(name, host) != host}
     args = topology_args(update)
     assert {node.container for node in after.nodes if args.is_replaced(node)} == (changed | moved) & nodes
+    if own_labels is labels_of_this_release:
+        assert_forecast(update, before, (changed | moved) & nodes)
     return changed
+
+
+def assert_forecast(update, before, replaced):
+    facts = healthy_facts(update, before)
+    found = steps(facts)
+    named = [name for step in found if isinstance(step, Stops) and step.way is Way.REPLACE for name in step.nodes]
+    assert sorted(named) == sorted(node.name for node in update.plan.nodes if node.container in replaced)
+
+    primaries = {node.name for node in before.primaries}.intersection(named) if update.plan.spec.replica_count else set()
+    assert primaries <= {step.primary for step in found if isinstance(step, Handover) and step.is_certain}
+    assert effects(facts, found) or not (named or update.shape_change.leaving)
 
 
 def assert_reaches_the_convergence(before, after):
@@ -89,6 +107,16 @@ def test_a_change_is_refused_or_applied_live_or_passes_the_gate(path):
         if any(plan.spec != default.spec for plan in changed):
             return
     pytest.fail(f"no stack of STACKS accepts another value of {path}")
+
+
+def test_the_live_test_changes_every_field_that_a_test_machine_can():
+    known = [path for paths in ELSEWHERE.values() for path in paths]
+    known += [path for _spec, changes in STORIES.values() for change in changes for path in change.values]
+    assert [field for field in forms_by_field() if not any(is_on_one_path(field, path) for path in known)] == []
+
+
+def is_on_one_path(field, other):
+    return f"{field}.".startswith(f"{other}.") or other.startswith(f"{field}.")
 
 
 def test_a_whole_number_and_its_fraction_are_the_same_limit():

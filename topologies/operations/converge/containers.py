@@ -1,6 +1,7 @@
 """Undoes what was done by hand to the containers of nodes, as far as that needs no new container."""
 
 from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from typing import Any
 
 from docker.errors import APIError
@@ -43,6 +44,14 @@ def revive_nodes(inventory: Inventory, report: Report) -> None:
         )
 
 
+def raise_memory_limits(inventory: Inventory, report: Report) -> None:
+    """Call it before the servers get their declared maxmemory. Pulumi skips a limit if its state has a higher one."""
+    for node, api, found in _own_containers(inventory):
+        if 0 < found["HostConfig"]["Memory"] < _declared_memory_bytes(inventory, node):
+            with _changing_settings(node):
+                _limit_memory(api, found, inventory, node, report)
+
+
 def restore_container_settings(inventory: Inventory, report: Report) -> None:
     """Set back what `docker update` changes, and leave further networks. What a transform has set stays.
 
@@ -52,15 +61,13 @@ def restore_container_settings(inventory: Inventory, report: Report) -> None:
     for node, api, found in _own_containers(inventory):
         declared, live = declared_container(inventory, node), live_container(found)
         differing = {setting for setting, wanted in declared.items() if live[setting] != wanted} - transformed
-        try:
+        with _changing_settings(node):
             for limit in foreign_limits(api, found, has_cpu_limit="CPUs" in declared):
                 if limit.name not in transformed:
                     api.update_limits(found["Id"], limit.lifting)
                     report(f"{node.name} is rid of a limit that is not declared ({limit.name}: {limit.value})")
             if "memory" in differing:
-                limit_bytes = int(declared["memory"].removesuffix(" MB")) * MIB
-                api.update_container(found["Id"], mem_limit=limit_bytes, memswap_limit=limit_bytes)
-                report(f"{node.name} has its memory limit of {declared['memory']} again")
+                _limit_memory(api, found, inventory, node, report)
             if "CPUs" in differing:
                 api.update_limits(found["Id"], {"NanoCpus": round(float(declared["CPUs"]) * 10**9)})
                 report(f"{node.name} has its limit of {declared['CPUs']} CPUs again")
@@ -71,8 +78,24 @@ def restore_container_settings(inventory: Inventory, report: Report) -> None:
             for network in sorted(further_networks):
                 api.disconnect_container_from_network(found["Id"], network)
                 report(f"{node.name} left the network {network}, which is not declared")
-        except APIError as error:
-            raise CheckFailed(f"{node.container} does not take its declared settings: {error.explanation or error}") from None
+
+
+@contextmanager
+def _changing_settings(node: NodeEntry) -> Iterator[None]:
+    try:
+        yield
+    except APIError as error:
+        raise CheckFailed(f"{node.container} does not take its declared settings: {error.explanation or error}") from None
+
+
+def _declared_memory_bytes(inventory: Inventory, node: NodeEntry) -> int:
+    return int(declared_container(inventory, node)["memory"].removesuffix(" MB")) * MIB
+
+
+def _limit_memory(api: Any, container: Mapping[str, Any], inventory: Inventory, node: NodeEntry, report: Report) -> None:
+    limit_bytes = _declared_memory_bytes(inventory, node)
+    api.update_container(container["Id"], mem_limit=limit_bytes, memswap_limit=limit_bytes)
+    report(f"{node.name} has its memory limit of {limit_bytes // MIB} MB again")
 
 
 def regain_control(access: Access, report: Report) -> None:
@@ -82,9 +105,7 @@ def regain_control(access: Access, report: Report) -> None:
     """
     inventory = access.inventory
     with Fleet(access) as fleet:
-        answers = fleet.each(lambda link: link.ask("ACL", "USERS"))
-        locked = {name for name, answer in answers.items() if _is_lockout(answer)}
-        hung = {name for name, answer in answers.items() if isinstance(answer, TimedOut)}
+        locked, hung = out_of_control(fleet)
         for node, _api, found in _own_containers(inventory) if locked or hung else ():
             if not _serves_declared_ports(inventory, node, found):
                 continue
@@ -92,6 +113,14 @@ def regain_control(access: Access, report: Report) -> None:
                 _restart(fleet, inventory, node, report)
             elif node.name in hung and Containers(inventory).run(node, CONTINUE):
                 report(f"{node.name} was stopped by a signal, and continues")
+
+
+def out_of_control(fleet: Fleet) -> tuple[list[str], list[str]]:
+    """The nodes that lock `admin` out, and those that hang."""
+    answers = fleet.each(lambda link: link.ask("ACL", "USERS"))
+    locked = [name for name, answer in answers.items() if _is_lockout(answer)]
+    hung = [name for name, answer in answers.items() if isinstance(answer, TimedOut)]
+    return locked, hung
 
 
 def _is_lockout(answer: object) -> bool:

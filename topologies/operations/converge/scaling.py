@@ -13,7 +13,12 @@ from topologies.errors import CheckFailed, ToolkitError, Unreachable
 from topologies.health.observing.observation import MIN_REPLICAS, PLACEHOLDER, Observation, observe_fleet
 from topologies.health.observing.unmerged_writes import new_links, unmerged_writes
 from topologies.operations.converge.actions import Action, Addresses, act
-from topologies.operations.converge.containers import regain_control, restore_container_settings, revive_nodes
+from topologies.operations.converge.containers import (
+    raise_memory_limits,
+    regain_control,
+    restore_container_settings,
+    revive_nodes,
+)
 from topologies.operations.converge.converge import (
     Check,
     ConvergeResult,
@@ -89,6 +94,7 @@ def _reshape(access: Access, change: Change, report: Report, check: Check) -> Co
     else:
         revive_nodes(access.inventory, report)
         regain_control(access, report)
+    raise_memory_limits(access.inventory, report)
     gone = frozenset(node.address for node in change.leaving)
     result = converge(access, report, gone=gone, is_other_trust=change.is_other_trust, check=check)
     shrink_servers(access, report)

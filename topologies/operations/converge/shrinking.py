@@ -4,6 +4,9 @@ A server evicts a few keys at a time beside its clients. It does not give the ga
 the evicted keys again. So it writes its files anew, and restarts if it still takes too much.
 """
 
+from collections.abc import Mapping
+from typing import Any
+
 from topologies.docker.containers.node_containers import Containers
 from topologies.errors import CheckFailed
 from topologies.operations.converge.restart import restart_in_place
@@ -12,12 +15,14 @@ from topologies.plan.memory import container_limit
 from topologies.servers.capacity import TOLERANCE
 from topologies.servers.node_connections import Fleet, Link
 from topologies.servers.replies import data_memory_bytes, info_fields, text
+from topologies.spec.fields.stack import Spec
 from topologies.stack.inventory import Access
 from topologies.util.byte_sizes import MIB, format_bytes
 from topologies.util.progress import Report
 from topologies.util.waiting import Deadline
 
 STALL_SECONDS = 60.0
+RESTART_REASON = "a lower memory limit"
 
 
 def shrink_servers(access: Access, report: Report) -> None:
@@ -28,9 +33,7 @@ def shrink_servers(access: Access, report: Report) -> None:
     with Fleet(access) as fleet:
         for node in inventory.data_nodes:
             found, link = containers.inspect(node), fleet.links[node.name]
-            if found is None or 0 < found["HostConfig"]["Memory"] < limit + MIB:
-                continue
-            if int(_memory(link)["used_memory_peak"]) <= spec.memory.maxmemory * TOLERANCE:
+            if found is None or not has_to_shrink(link, found, spec):
                 continue
             report(f"{node.name} shrinks to {format_bytes(spec.memory.maxmemory)}, and writes its files anew")
             if inventory.is_cache:
@@ -39,9 +42,16 @@ def shrink_servers(access: Access, report: Report) -> None:
                 raise CheckFailed(f"{node.name} cannot write its files (is its disk full?), so it keeps its memory limit")
             link.try_all([("MEMORY", "PURGE")])  # only jemalloc can
             if int(_memory(link)["used_memory_rss"]) * (1 + spec.memory.copy_on_write_headroom) > limit:
-                too_large[node.name] = ("a lower memory limit",)
+                too_large[node.name] = (RESTART_REASON,)
         if too_large:
             restart_in_place(access, fleet, too_large, report)
+
+
+def has_to_shrink(link: Link, inspection: Mapping[str, Any], spec: Spec) -> bool:
+    """Whether a node's container gets a lower limit, and its server has held more than the declared maxmemory."""
+    if 0 < inspection["HostConfig"]["Memory"] < container_limit(spec) + MIB:
+        return False
+    return int(_memory(link)["used_memory_peak"]) > spec.memory.maxmemory * TOLERANCE
 
 
 def _memory(link: Link) -> dict[str, str]:

@@ -6,6 +6,7 @@ from collections.abc import Collection
 from topologies.errors import CheckFailed
 from topologies.health.diagnosing.problems import find_problems
 from topologies.health.observing.observation import observe_fleet
+from topologies.operations.converge.containers import raise_memory_limits
 from topologies.operations.converge.converge import ConvergeResult, reach_shape
 from topologies.operations.converge.logins import restore_logins_and_addresses
 from topologies.operations.converge.parameters import apply_parameters, databases_problem, describe_changes, memory_problem
@@ -29,6 +30,7 @@ def converge_without(access: Access, absent: Collection[str], report: Report = p
         changes, observation = reach_shape(fleet, access, report, away={node.name for node in whole.nodes if node not in present})
     if obstacle := memory_problem(observation, whole) or databases_problem(observation, whole):
         raise CheckFailed(obstacle)
+    raise_memory_limits(reduced.inventory, report)
     with Fleet(reduced) as fleet:
         applied = apply_parameters(fleet, reduced.inventory)
         for line in describe_changes(applied, present):

@@ -55,10 +55,10 @@ class ChangePreview:
 def preview_change(client: docker.DockerClient, state: EngineState, plan: Plan, change: ShapeChange) -> ChangePreview:
     """Ask the servers and describe what `up` would do."""
     joining = {node.name for node in change.joining}
-    declared = _declared(plan)
+    declared = declared_inventory(plan)
     staying = tuple(node for node in declared.nodes if node.name not in joining)
     present = with_extra_nodes(declared.model_copy(update={"nodes": staying}), (*change.leaving, *change.temporary))
-    access = _access(client, state, plan, present)
+    access = admin_access(client, state, plan, present)
     if access is None:
         problem = f"the configuration volume {plan.config_volume} holds no password, so the servers cannot be asked"
         return ChangePreview(tuple(_nodes_changed(change)), () if change.only_grows(plan) else (problem,))
@@ -90,14 +90,14 @@ def blocking_nodes(plan: Plan, change: ShapeChange, observation: Observation) ->
     """
     if change.shards not in (None, plan.spec.shard_count) or not observation.answering:
         return []
-    is_blocked = departure(observation, _declared(plan), _data_nodes(change)).obstacles
+    is_blocked = departure(observation, declared_inventory(plan), _data_nodes(change)).obstacles
     return [node.name for node in change.joining if not node.is_sentinel] if is_blocked else []
 
 
 def _has_lost_shards(client: docker.DockerClient, state: EngineState, plan: Plan, change: ShapeChange) -> bool:
     """Whether a shard has no copy left. Joining nodes count too, because a node that was removed joins like a new one."""
-    nodes = with_extra_nodes(_declared(plan), (*change.leaving, *change.temporary))
-    access = _access(client, state, plan, nodes)
+    nodes = with_extra_nodes(declared_inventory(plan), (*change.leaving, *change.temporary))
+    access = admin_access(client, state, plan, nodes)
     if access is None:
         return False
     with Fleet(access) as fleet:
@@ -113,7 +113,7 @@ def data_refusal(client: docker.DockerClient, state: EngineState, plan: Plan, re
     `replaced` container. The convergence checks this too late: container limits change first, which risks an OOM kill, and a node
     that restarts meanwhile already has the new parameters.
     """
-    declared = _declared(plan)
+    declared = declared_inventory(plan)
     present, observation = _look_at_data_nodes(client, state, plan)
     if observation is None:
         return None
@@ -123,7 +123,7 @@ def data_refusal(client: docker.DockerClient, state: EngineState, plan: Plan, re
 
 def kept_files_refusal(state: EngineState, plan: Plan, change: ShapeChange, moved_from: Mapping[str, str]) -> Message | None:
     """Explain why the volumes of nodes that leave, or that move to another host, must stay. None if they may go."""
-    declared = _declared(plan)
+    declared = declared_inventory(plan)
     moving = [declared.node(name).model_copy(update={"docker_host": host}) for name, host in moved_from.items()]
     running = {(found.docker_host, found.name) for found in state.containers if found.running}
     nodes = [node for node in (*change.leaving, *moving) if (node.docker_host, node.container) in running]
@@ -132,7 +132,7 @@ def kept_files_refusal(state: EngineState, plan: Plan, change: ShapeChange, move
 
 def only_copies(client: docker.DockerClient, state: EngineState, plan: Plan) -> list[str]:
     """The containers of the running data nodes whose replacement would lose data, or might because they do not answer."""
-    if plan.spec.replica_count or accepts_loss(_declared(plan)):
+    if plan.spec.replica_count or accepts_loss(declared_inventory(plan)):
         return []
     present, observation = _look_at_data_nodes(client, state, plan)
     running = {found.name for found in state.containers if found.running}
@@ -156,9 +156,9 @@ def unseen_nodes(client: docker.DockerClient, state: EngineState, plan: Plan) ->
 def _look_at_data_nodes(client: docker.DockerClient, state: EngineState, plan: Plan) -> tuple[Inventory, Observation | None]:
     """Return the existing planned data nodes and their observation, which is None if they cannot be queried."""
     existing = {found.name for found in own_containers(plan, state)}
-    declared = _declared(plan)
+    declared = declared_inventory(plan)
     present = declared.model_copy(update={"nodes": tuple(node for node in declared.data_nodes if node.container in existing)})
-    access = _access(client, state, plan, present) if present.nodes else None
+    access = admin_access(client, state, plan, present) if present.nodes else None
     if access is None:
         return present, None
     with Fleet(access) as fleet:
@@ -176,7 +176,7 @@ def preview_nodes(plan: Plan, change: ShapeChange, observation: Observation) -> 
             )
             return ChangePreview(lines, (problem,))
         return ChangePreview((*lines, f"what moves is not known yet, because {silent}"))
-    declared = _declared(plan)
+    declared = declared_inventory(plan)
     found = departure(observation, declared, _data_nodes(change))
     voters = quorum_problems(observation, declared, change.leaving, sum(node.is_sentinel for node in change.joining))
     lines += tuple(_copies(change, observation, declared))
@@ -200,10 +200,10 @@ def moves_slots(plan: Plan, change: ShapeChange, observation: Observation) -> bo
         return False
     if change.shards not in (None, plan.spec.shard_count):
         return True
-    return bool(departure(observation, _declared(plan), _data_nodes(change)).drained)
+    return bool(departure(observation, declared_inventory(plan), _data_nodes(change)).drained)
 
 
-def _declared(plan: Plan) -> Inventory:
+def declared_inventory(plan: Plan) -> Inventory:
     return Inventory.model_validate(with_consent(outputs.inventory(plan, "", "")))
 
 
@@ -245,7 +245,7 @@ def _copies(change: ShapeChange, observation: Observation, declared: Inventory) 
             yield f"{node.name} copies its primary's data, at most {format_bytes(max(used))}"
 
 
-def _access(client: docker.DockerClient, state: EngineState, plan: Plan, nodes: Inventory) -> Access | None:
+def admin_access(client: docker.DockerClient, state: EngineState, plan: Plan, nodes: Inventory) -> Access | None:
     """Build admin access to `nodes` at their current addresses from the configuration volume; None if it has no password."""
     image = any_image(state, plan)
     if image is None or all(volume.name != plan.config_volume for volume in state.volumes):

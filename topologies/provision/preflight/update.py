@@ -101,6 +101,12 @@ class Update:
         return self.has_kept_data or any(node.volume in names for node in self.plan.data_nodes)
 
     @property
+    def has_data_nodes(self) -> bool:
+        """Whether a planned data node has a container on a host that answers."""
+        names = {container.name for container in own_containers(self.plan, self.existing)}
+        return any(node.container in names for node in self.plan.data_nodes)
+
+    @property
     def is_new(self) -> bool:
         return not (self.has_kept_data or own_containers(self.plan, self.existing))
 

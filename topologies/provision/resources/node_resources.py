@@ -32,14 +32,13 @@ def node_container(
     volume: docker.Volume,
     depends_on: Sequence[pulumi.Resource],
     parent: pulumi.Resource,
-    lowers_memory: bool,
+    keeps_memory_limit: bool,
 ) -> docker.Container:
     opts = pulumi.ResourceOptions(
         parent=parent,
         provider=host.provider,
         depends_on=[*depends_on, host.image],
-        # The convergence lowers the limit, after the server has shrunk.
-        ignore_changes=["memory", "memory_swap"] if lowers_memory else [],
+        ignore_changes=["memory", "memory_swap"] if keeps_memory_limit else [],
         custom_timeouts=pulumi.CustomTimeouts(create="10m", delete="10m"),
     )
     outputs = {node.volume: volume.name, plan.network: network.name}

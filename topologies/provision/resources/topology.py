@@ -18,7 +18,7 @@ from pulumi.dynamic import Resource
 
 from topologies.endpoint.files import endpoint_files
 from topologies.plan import outputs
-from topologies.plan.certificates import NodeCertificates, certified_names
+from topologies.plan.certificates import NodeCertificates
 from topologies.plan.config_files import files_on_host, stack_files
 from topologies.plan.nodes import Plan, PlannedNode
 from topologies.providers import (
@@ -49,7 +49,6 @@ lazy from topologies.provision.resources.backup_agent_files import agent_files, 
 lazy from topologies.provision.resources.file_servers import file_servers
 lazy from topologies.provision.resources.monitoring import watch
 lazy from topologies.provision.resources.spreaders import announce_update, spreader_files, spreaders
-lazy from topologies.security.ca_folder import ca_folder
 
 KEPT_FRAMES = 8
 """Enough stack frames for Pulumi's own calls and the line that declares the resource."""
@@ -299,7 +298,7 @@ def _nodes(args: TopologyArgs, base: _Foundation, parent: pulumi.Resource) -> li
             volume=volumes[node.name],
             depends_on=[*before_nodes, gate],
             parent=parent,
-            lowers_memory=args.lowers_memory,
+            keeps_memory_limit=args.keeps_memory_limit(node),
         )
         if exists:
             previous = [created[node.name]]
@@ -454,15 +453,10 @@ def _certificates(args: TopologyArgs, parent: pulumi.Resource) -> tuple[pulumi.O
     plan = args.plan
     if not plan.spec.tls.is_on:
         return pulumi.Output.from_input(""), pulumi.Output.from_input({})
-    folder = ca_folder(plan.spec)
-    optional = {
-        "ca_folder": str(folder) if folder else None,
-        "rotation": args.rotations.for_certificates,
-        "kept": args.kept("authority", "authorities"),
-    }
+    kept = args.kept("authority", "authorities")
     issued = Certificates(
         plan.resource_name("certificates"),
-        {"stack": plan.stack, "names": certified_names(plan), **{name: value for name, value in optional.items() if value}},
+        {**args.certificate_inputs, **({"kept": kept} if kept else {})},
         pulumi.ResourceOptions(parent=parent, additional_secret_outputs=["nodes", "authority", "authorities"]),
     )
     return issued.ca, issued.nodes

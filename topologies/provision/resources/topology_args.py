@@ -1,8 +1,10 @@
 """What the resources of a stack are declared from: its plan, and facts about what exists already."""
 
 import json
+import math
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import cached_property
 from typing import Any
 
 import pulumi
@@ -11,14 +13,17 @@ from topologies.docker.containers.node_description import node_description
 from topologies.docker.containers.revision import is_outdated
 from topologies.docker.engine.engine_state import EngineState
 from topologies.plan import outputs
+from topologies.plan.certificates import certified_names
 from topologies.plan.endpoints import planned_endpoints
 from topologies.plan.nodes import Plan, PlannedNode
-from topologies.provision.lifecycle.deployed_objects import PRIMARY_TYPE
+from topologies.provision.lifecycle.deployed_objects import CONTAINER_TYPE, PRIMARY_TYPE
 from topologies.security.rotation_phases import NO_ROTATIONS, Rotations
 from topologies.spec.fields.monitoring import MonitoringSettings
 from topologies.stack.deployed_settings import Deployed
 from topologies.stack.inventory import NodeEntry
 from topologies.stack.state_resources import Resource
+from topologies.util.byte_sizes import MIB
+lazy from topologies.security.ca_folder import ca_folder
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -49,6 +54,8 @@ class TopologyArgs:
     """The resources in Pulumi's state."""
     check_replacement: Callable[[Collection[str]], None] = lambda _containers: None
     """Raises ToolkitError if these nodes cannot be replaced, although the spec leaves them alone."""
+    announce: Callable[["TopologyArgs", Collection[str]], None] = lambda _args, _containers: None
+    """Tells what the update does to the running nodes, once it is known which containers a transform replaces."""
 
     generation: str = ""
     """That of this update, see `stack/generation.py`."""
@@ -76,12 +83,43 @@ class TopologyArgs:
         moves = node.container in self.replacement_order and node.container not in host.inspections
         return moves or is_outdated(node_description(self.plan, node), host)
 
+    def replaced_nodes(self, transformed: Collection[str] = ()) -> list[str]:
+        """The names of the nodes whose gates are due, in their order. `transformed` are containers that a transform replaces."""
+        nodes = {node.container: node for node in self.plan.nodes if node.docker_host in self.hosts}
+        existing = [nodes[container] for container in self.replacement_order if container in nodes]
+        return [node.name for node in existing if self.is_replaced(node) or node.container in transformed]
+
+    def keeps_memory_limit(self, node: PlannedNode) -> bool:
+        """Whether Pulumi leaves the memory limit of a node to the convergence, which lowers it after the server has shrunk.
+
+        Pulumi's state then has the higher limit for as long as the container stays, and no preview may show that as a change.
+        """
+        if self.lowers_memory:
+            return True
+        inspection = self.hosts[node.docker_host].inspections.get(node.container)
+        recorded_mib = self._recorded_memory_mib.get(inspection["Id"], 0) if inspection else 0
+        return recorded_mib > math.ceil(node.memory_limit_bytes / MIB) and not self.is_replaced(node)
+
+    @cached_property
+    def _recorded_memory_mib(self) -> dict[str, float]:
+        """By the id of each container in Pulumi's state."""
+        containers = [resource.get("outputs") or {} for resource in self.deployed if resource["type"] == CONTAINER_TYPE]
+        return {found["id"]: found["memory"] for found in containers if isinstance(found.get("memory"), int | float)}
+
     @property
     def published_primary(self) -> str | None:
         """The node to which the URL of a plain replication has led so far."""
         name = f"{PRIMARY_TYPE}::{self.plan.resource_name('primary')}"
         published = (resource["outputs"].get("node") for resource in self.deployed if resource["urn"].endswith(name))
         return next(published, None)
+
+    @property
+    def certificate_inputs(self) -> dict[str, Any]:
+        """The plain inputs of the resource `Certificates`."""
+        folder = ca_folder(self.plan.spec)
+        optional = {"ca_folder": str(folder) if folder else None, "rotation": self.rotations.for_certificates}
+        given = {name: value for name, value in optional.items() if value}
+        return {"stack": self.plan.stack, "names": certified_names(self.plan), **given}
 
     def kept(self, *names: str) -> pulumi.Output[str] | None:
         """Some of the kept secrets as an input; None without any."""

@@ -17,6 +17,8 @@ from pydantic.alias_generators import to_camel
 
 from topologies.docker.containers.revision import transforms_in
 from topologies.errors import ToolkitError
+from topologies.plan.endpoints import planned_endpoints
+from topologies.plan.nodes import PlannedNode
 from topologies.provision.preflight.transformed_inputs import changed_inputs, digest_of, has_arrived, refused_changes
 from topologies.provision.preflight.update import refuse
 from topologies.provision.pulumi_errors import as_pulumi_errors
@@ -24,6 +26,7 @@ from topologies.provision.resources.ignored_inputs import replacing_inputs
 from topologies.provision.resources.running_program import is_mocked, running_home
 from topologies.provision.resources.topology_args import TopologyArgs
 from topologies.provision.resources.transform_chain import TransformChain, as_engine_inputs
+from topologies.stack.endpoint_entry import EndpointEntry
 from topologies.stack.kept import CONVERGENCE_TYPE
 from topologies.stack.pulumi_cli.state_file import SECRET, revealed
 from topologies.stack.state_resources import Resource, resources_in
@@ -58,7 +61,7 @@ class Transforms:
         self._containers: dict[str, DeclaredContainer] = {}
         self._outdated: set[str] = set()
         self._is_declared = asyncio.Event()
-        self.outcome: pulumi.Output[Outcome] = pulumi.Output.from_input(self._decide())
+        self.outcome: pulumi.Output[Outcome] = pulumi.Output.from_input(self._announced())
 
     @staticmethod
     def of(component: pulumi.Resource | None) -> "Transforms":
@@ -91,6 +94,16 @@ class Transforms:
         self._containers[name] = container
         return self.outcome.apply(lambda outcome: outcome.digests.get(name, ""))
 
+    async def _announced(self) -> Outcome:
+        outcome = await self._decide()
+        plan = self._args.plan
+        with as_pulumi_errors():
+            self._args.announce(self._args, self._outdated_containers(*plan.nodes, *planned_endpoints(plan)))
+        return outcome
+
+    def _outdated_containers(self, *planned: PlannedNode | EndpointEntry) -> list[str]:
+        return [entry.container for entry in planned if self._args.plan.resource_name(entry.name) in self._outdated]
+
     async def _decide(self) -> Outcome:
         await self._is_declared.wait()  # a transformation that calls an invoke lets the event loop run earlier
         await self._component.urn.future()
@@ -119,7 +132,7 @@ class Transforms:
             names.update(changes)
             if container.staying and not self._is_current(container.staying, transformed, changes):
                 self._outdated.add(name)
-        if nodes := [node.container for node in plan.nodes if plan.resource_name(node.name) in self._outdated]:
+        if nodes := self._outdated_containers(*plan.nodes):
             self._args.check_replacement(nodes)
         return Outcome(digests, self._outdated, sorted(names))
 

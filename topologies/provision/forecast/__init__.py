@@ -1,0 +1,1 @@
+"""Tells beforehand what an update does to the running nodes and to their clients. Read-only."""
