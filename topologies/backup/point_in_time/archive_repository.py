@@ -59,7 +59,7 @@ class ArchiveRepository:
             self._repository.run("cat", "config", "--no-lock", seconds=ANSWER_SECONDS)
         except NoRepository:
             self._require_new()
-            self._repository.run("init", seconds=ANSWER_SECONDS)
+            self._repository.init(ANSWER_SECONDS)
         others = {one.tags["stack"] for one in self._repository.snapshots(ANSWER_SECONDS) if "stack" in one.tags}
         if others and self._stack not in others:
             raise CheckFailed(

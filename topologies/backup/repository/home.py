@@ -2,6 +2,7 @@
 
 import contextlib
 import fcntl
+import hashlib
 import itertools
 import json
 import secrets
@@ -12,7 +13,7 @@ from typing import Any
 
 from topologies.backup.docker_objects import HOME
 from topologies.backup.repository.manifest import make_id
-from topologies.backup.repository.restic import SSH_KEY, SSH_KNOWN_HOSTS
+from topologies.backup.repository.restic import GENERATED_PASSWORD, SSH_KEY, SSH_KNOWN_HOSTS
 from topologies.errors import Busy, InvalidInput, ToolkitError
 from topologies.util.drafts import write_whole
 from topologies.util.file_locks import try_lock
@@ -104,7 +105,9 @@ class BackupHome:
         """
         fresh = not self.password_file.exists()
         if fresh:
-            self.write(PASSWORD, secrets.token_hex(PASSWORD_BYTES))
+            password = secrets.token_hex(PASSWORD_BYTES)
+            self.write(GENERATED_PASSWORD, hashlib.sha256(password.encode()).hexdigest())
+            self.write(PASSWORD, password)
         try:
             yield
         except ToolkitError:

@@ -5,6 +5,7 @@ arguments. Exit codes: https://restic.readthedocs.io/en/stable/075_scripting.htm
 """
 
 import contextlib
+import hashlib
 import json
 import os
 import re
@@ -21,9 +22,11 @@ from typing import Any, Self
 
 from topologies.backup.docker_objects import LOCAL
 from topologies.backup.job.resource_limits import is_left_to_servers
+from topologies.backup.repository.key_file import key_file
 from topologies.errors import Busy, CheckFailed, ToolkitError, Unreachable
 from topologies.remedies import Remedy, advised, guide
 from topologies.spec.fields.backup import SFTP
+from topologies.util.drafts import replacing
 
 NO_REPOSITORY, LOCKED, WRONG_PASSWORD = 10, 11, 12
 NO_BUCKET = "bucket does not exist"
@@ -38,6 +41,8 @@ wake a writer whose full pipe is enlarged."""
 HOST = "redis-topologies"
 SSH_KEY, SSH_KNOWN_HOSTS = "ssh_key", "ssh_known_hosts"
 """Files beside the password file, for SFTP. A host with an unknown key is refused."""
+GENERATED_PASSWORD = "generated-password"  # noqa: S105 - a file's name
+"""A file beside the password file, with the SHA-256 of the last password that the toolkit itself has generated."""
 READING = ("dump", "check")
 """Commands whose failure means damage if the repository answers."""
 INTERRUPTED = 130
@@ -147,9 +152,30 @@ class Repository:
                 Remedy.PRUNE_BACKUPS(when="to delete backups that have expired"),
             )
 
-    def init(self) -> None:
+    def init(self, seconds: float | None = None) -> None:
         """Create the repository."""
-        self.run("init")
+        self.run("init", seconds=seconds)
+        if self.is_laid_out() and self._has_generated_password():
+            self._replace_slow_key(seconds)
+
+    def _has_generated_password(self) -> bool:
+        generated = self._password_file.with_name(GENERATED_PASSWORD)
+        return generated.exists() and generated.read_text() == hashlib.sha256(self._password_file.read_bytes()).hexdigest()
+
+    def _replace_slow_key(self, seconds: float | None) -> None:
+        """restic removes a key only if another one has opened the repository, so each step leaves one that works."""
+        folder = Path(self.location) / "keys"
+        slow_keys = [file.name for file in folder.iterdir()]
+        master_key = self.run("cat", "masterkey", "--no-lock", seconds=seconds)
+        content = key_file(master_key, self._password_file.read_text(), HOST).encode()
+        name = hashlib.sha256(content).hexdigest()
+        try:
+            with replacing(folder / name, mode=0o600) as draft:
+                draft.write(content)
+        except OSError as error:
+            raise Unreachable(f"the repository at {self.place} did not take its key: {error.strerror}") from None
+        for slow_key in slow_keys:
+            self.run("key", "remove", slow_key, "--key-hint", name, seconds=seconds)
 
     def locks(self) -> dict[str, str]:
         """The host of each lock, by the lock's name; "" for a lock that cannot be read."""

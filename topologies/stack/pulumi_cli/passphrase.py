@@ -1,5 +1,6 @@
 """The passphrase of this machine, which encrypts the secrets in Pulumi's state unless the user sets another one."""
 
+import re
 from collections.abc import Mapping
 from pathlib import Path
 
@@ -7,10 +8,19 @@ from topologies.paths import state_folder
 from topologies.remedies import Message, Remedy, advised
 
 VARIABLE, FILE_VARIABLE = "PULUMI_CONFIG_PASSPHRASE", "PULUMI_CONFIG_PASSPHRASE_FILE"
+GENERATED = re.compile(rb"[0-9a-f]{64}")
 
 
 def default_file() -> Path:
     return state_folder() / "passphrase"
+
+
+def is_generated(passphrase: bytes) -> bool:
+    """Whether it is the one in the default file, and has the 256 random bits that the toolkit writes there."""
+    try:
+        return GENERATED.fullmatch(passphrase) is not None and default_file().read_bytes().strip() == passphrase
+    except OSError:
+        return False
 
 
 def is_set(environment: Mapping[str, str]) -> bool:

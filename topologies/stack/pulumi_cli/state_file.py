@@ -1,4 +1,4 @@
-"""Reads a stack's state from a local backend without starting Pulumi. It never writes, and keeps nothing on disk.
+"""Reads a stack's state from a local backend without starting Pulumi. It never writes there.
 
 Only the usual case is read: an uncompressed checkpoint of version 3 whose secrets are under a passphrase. For everything else,
 errors included, the functions return None, and the caller asks Pulumi.

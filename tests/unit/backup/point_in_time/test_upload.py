@@ -74,6 +74,9 @@ class Memory:
             self.keep(name, {**found.tags, **dict([words[2].split("=")])}, data)
         return ""
 
+    def init(self, _seconds: float) -> None:
+        self.run("init")
+
     def forget(self, entries: list[str], _seconds: float) -> None:
         self.run("forget", *entries)
         for entry in entries:
