@@ -18,8 +18,8 @@ from tests.live.harness import ROOT, Stack
 from tests.live.sandboxes import running_stack
 from tests.postgres import MISSING, Server
 from topologies.docker.engine.docker_client import docker_client
+from topologies.drills.defaults import KEY_PREFIX
 from topologies.drills.judge.evaluate import WorkloadResult
-from topologies.drills.load.load_plan import KEY_PREFIX
 from topologies.drills.report import journal as journals
 from topologies.drills.report.journal import worst_workload_results
 from topologies.drills.workloads.registry import NAIVE, RECIPES

@@ -9,10 +9,10 @@ lazy from rich.text import Text
 from topologies.commands._command import JsonOption, NameOption, new_app, stack_of
 from topologies.commands._output import make_console, print_json
 from topologies.errors import ExitCode, InvalidInput, UsageError
-from topologies.monitoring.notifications import TEST_SECONDS, Notifications, RaisedAlert, State
 from topologies.remedies import Remedy, advised
 from topologies.util.plural import plural
 lazy from topologies.monitoring.alerts import ALERTS
+lazy from topologies.monitoring.notifications import TEST_SECONDS, Notifications, RaisedAlert, State
 lazy from topologies.monitoring.stack_facts import describe_silence, undelivered
 lazy from topologies.spec.durations import parse_duration, words_of
 lazy from topologies.spec.field_paths import listed, near

@@ -10,13 +10,12 @@ import typer
 
 from topologies.commands._command import StackOption
 from topologies.commands._output import make_console
-from topologies.compose.project import ComposeProject, choose_service, container_of, projects_sharing, read_project
 from topologies.errors import CheckFailed, ToolkitError, UsageError
 from topologies.remedies import Advice, Remedy, by_hand
-from topologies.stack.inventory import Access, Inventory
 lazy from topologies.commands.migrate import progress_output, show
 lazy from topologies.compose import forwarder, override
 lazy from topologies.compose.override_file import read_override
+lazy from topologies.compose.project import ComposeProject, choose_service, container_of, projects_sharing, read_project
 lazy from topologies.compose.service import server_of_service
 lazy from topologies.compose.services import Clients, run_compose
 lazy from topologies.docker.engine.docker_client import docker_client
@@ -31,6 +30,7 @@ lazy from topologies.migration.source_server import Login
 lazy from topologies.operations.saving import save_copied_keys
 lazy from topologies.plan.nodes import FORWARDER_LABEL
 lazy from topologies.spec.host_names import LOCAL_HOST
+lazy from topologies.stack.inventory import Access, Inventory
 lazy from topologies.util.waiting import wait_until
 
 READY_SECONDS = 60.0
@@ -40,12 +40,12 @@ READY_SECONDS = 60.0
 class Change:
     """The forwarder that replaces the service `name`, which listens on `port`, and the `file` that gets it."""
 
-    project: ComposeProject
+    project: "ComposeProject"  # quoted, or the dataclass would import it
     file: Path
     name: str
     port: int
     service: Mapping[str, Any]
-    inventory: Inventory
+    inventory: "Inventory"
 
     def save(self) -> None:
         content = override.with_forwarder(self.file, self.name, self.service, self.inventory)

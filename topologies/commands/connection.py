@@ -15,6 +15,7 @@ lazy from topologies.health.observing.observation import observe_stack
 lazy from topologies.plan.outputs import with_primary
 lazy from topologies.servers.application_client import primary_name
 lazy from topologies.servers.first_contact import first_contact
+lazy from topologies.servers.quick_look import only_primary
 lazy from topologies.spec.checks.standby import can_be_site
 lazy from topologies.stack.connection_variables import assignment, url_of, variables, with_login
 lazy from topologies.stack.inventory import Access
@@ -81,6 +82,8 @@ def current_connection(stack: Stack, user: str) -> dict[str, Any]:
 def _node_for_url(access: Access) -> str | None:
     """The primary of a replication, which clients cannot look up, or any node of a cluster that answers."""
     if access.inventory.topology != "cluster":
+        if name := only_primary(access):  # a standby has none
+            return name
         return None if can_be_site(access.inventory.declared) and observe_stack(access).is_standby else primary_name(access)
     if (name := first_contact(access)) is None:
         make_console(stderr=True).print("warning: no node answers this machine, so the URL names the first one")

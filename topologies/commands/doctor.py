@@ -5,14 +5,14 @@ from dataclasses import asdict
 
 lazy from rich.text import Text
 
-from topologies.checks.doctor import MachineCheck, Result, check_machine
 from topologies.commands._command import JsonOption
 from topologies.commands._output import make_console, print_json
 from topologies.errors import ExitCode
 from topologies.paths import state_folder
+lazy from topologies.checks.doctor import MachineCheck, Result, check_machine
 lazy from topologies.docker.engine.late_start import wait_for_engine_service
 
-COLORS = {Result.OK: "green", Result.NOTE: "yellow", Result.UNKNOWN: "magenta", Result.FAILED: "red"}
+COLORS = {"ok": "green", "note": "yellow", "unknown": "magenta", "failed": "red"}
 VERDICTS = {
     ExitCode.OK: "this machine is ready",
     ExitCode.UNKNOWN: "nothing failed, but not everything could be checked",

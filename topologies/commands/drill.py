@@ -15,29 +15,38 @@ lazy from rich.console import Console
 from topologies.commands._command import JsonOption, StackOption, new_app
 from topologies.commands._numbers import HIGHEST_RATE, rate_option, seconds_option
 from topologies.commands._output import make_console, print_json
-from topologies.drills.external.external_redis import TIMEOUT_SECONDS, ExternalRedis, check_commands, check_options
-from topologies.drills.load.load_plan import KEY_PREFIX, Load, required_acks
-from topologies.drills.user_command import UserCommand, connection_now
+from topologies.drills.defaults import (
+    CLIENTS,
+    COMMAND_TIMEOUT_SECONDS,
+    COMMAND_WARM_UP_SECONDS,
+    EXTERNAL_TIMEOUT_SECONDS,
+    KEY_PREFIX,
+    RATE,
+)
 from topologies.errors import ExitCode, InvalidInput, ToolkitError, UsageError
 from topologies.migration.source_login import LOGIN_ADVICE, PASSWORD, LoginFiles
 from topologies.util.plural import plural
 lazy from topologies.commands._console import new_table
 lazy from topologies.drills import run_drills as drills
+lazy from topologies.drills.catalogue_files import listed_drills
 lazy from topologies.drills.definition import catalogue
 lazy from topologies.drills.drill_file import drill_named, json_schema
 lazy from topologies.drills.external.address import Address
+lazy from topologies.drills.external.external_redis import ExternalRedis, check_commands, check_options
 lazy from topologies.drills.external.layout import Layout, LoginRefused, discover
 lazy from topologies.drills.external.scenario import Waits, announcement, load_for
 lazy from topologies.drills.faults.heal import heal_stack, wait_until_healed
 lazy from topologies.drills.faults.power_switch import PowerSwitch
 lazy from topologies.drills.judge.verdict import Verdict
 lazy from topologies.drills.leftover_keys import remove_leftover_keys
+lazy from topologies.drills.load.load_plan import Load, required_acks
 lazy from topologies.drills.lock import drill_lock
 lazy from topologies.drills.report import journal as journals
 lazy from topologies.drills.report.files import COMMAND_LOG
 lazy from topologies.drills.report.journal import Journal, worst_workload_results
 lazy from topologies.drills.run_drills import DrillResult
 lazy from topologies.drills.runner import DrillRequest
+lazy from topologies.drills.user_command import UserCommand, connection_now
 lazy from topologies.drills.workloads.database import parse_postgres_url
 lazy from topologies.drills.workloads.registry import WORKLOADS, choose_workloads
 lazy from topologies.scripting import read_address
@@ -97,12 +106,11 @@ UpOption = Annotated[bool, typer.Option("--up/--no-up", help="End with a `pulumi
 @app.command("list")
 def list_drills(as_json: JsonOption = False) -> None:
     """Show all drills."""
-    found = catalogue()
     if as_json:
-        print_json([drill.model_dump(mode="json") for drill in found.values()])
+        print_json([drill.model_dump(mode="json") for drill in catalogue().values()])
         return
     table = new_table("drill", "for", "what is done", ruled=False)
-    for drill in found.values():
+    for drill in listed_drills():
         table.add_row(drill.name, ", ".join(drill.topologies), drill.description)
     make_console().print(table)
 
@@ -132,8 +140,8 @@ def run_drill(
     report: ReportOption = None,
     repeat: RepeatOption = 1,
     seed: SeedOption = None,
-    rate: RateOption = Load.rate,
-    clients: ClientsOption = Load.clients,
+    rate: RateOption = RATE,
+    clients: ClientsOption = CLIENTS,
     mode: ModeOption = "plain",
     acks: AcksOption = None,
     place: FromOption = "network",
@@ -142,8 +150,8 @@ def run_drill(
     power_off: PowerOffOption = None,
     power_on: PowerOnOption = None,
     command: WithOption = None,
-    warm_up: WarmUpOption = UserCommand.warm_up_seconds,
-    timeout: WithTimeoutOption = UserCommand.timeout_seconds,
+    warm_up: WarmUpOption = COMMAND_WARM_UP_SECONDS,
+    timeout: WithTimeoutOption = COMMAND_TIMEOUT_SECONDS,
     apply: UpOption = True,
     as_json: JsonOption = False,
 ) -> ExitCode:
@@ -204,15 +212,15 @@ def against(
     timeout: Annotated[
         float,
         seconds_option(help_text="Limit of each wait: for a new primary, for writes, for servers to settle."),
-    ] = TIMEOUT_SECONDS,
+    ] = EXTERNAL_TIMEOUT_SECONDS,
     watch: Annotated[
         float | None,
         seconds_option(help_text="How long to watch after --inject; default: until a primary changes."),
     ] = None,
     rate: Annotated[
         float, typer.Option(min=1, max=HIGHEST_RATE, metavar="N", help="Writes per second of all clients together, at most.")
-    ] = Load.rate,
-    clients: ClientsOption = Load.clients,
+    ] = RATE,
+    clients: ClientsOption = CLIENTS,
     prefix: Annotated[str, typer.Option(metavar="TEXT", help="The beginning of the drill's keys.")] = KEY_PREFIX,
     password_file: Annotated[
         Path | None, typer.Option(metavar="FILE", help=f"The password; default: {PASSWORD}, or a prompt.")

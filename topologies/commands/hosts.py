@@ -8,7 +8,6 @@ import typer
 from topologies.commands._command import JsonOption, NameOption, new_app, project_of, stack_of
 from topologies.commands._output import make_console, print_json
 from topologies.errors import ExitCode, InvalidInput, UsageError
-from topologies.spec.fields.stack import Spec
 from topologies.util.plural import plural
 lazy from topologies.docker.images.provide import provide_on_hosts
 lazy from topologies.docker.swarm.host_check import find_host_problems, read_hosts, with_network
@@ -20,6 +19,7 @@ lazy from topologies.plan.nodes import CLIENT_IMAGE, image_of, make_plan
 lazy from topologies.provision.lifecycle import host_changes
 lazy from topologies.provision.lifecycle.overdue_host import forget_if_due
 lazy from topologies.spec.checks import check as check_spec
+lazy from topologies.spec.fields.stack import Spec
 lazy from topologies.stack.lock import UPDATE
 
 app = new_app(help=__doc__)

@@ -7,6 +7,7 @@ from typing import Annotated, Any, Literal
 import yaml
 from pydantic import BaseModel, ConfigDict, Field, ValidationError, field_validator
 
+from topologies.drills.catalogue_files import CATALOGUE, drill_files
 from topologies.drills.faults.fault import Traits
 from topologies.drills.faults.plan import FaultPlan
 from topologies.drills.faults.table import FAULTS
@@ -21,7 +22,6 @@ from topologies.stack.inventory import Inventory, Topology
 from topologies.util.plural import plural
 from topologies.util.user_files import read_user_text
 
-CATALOGUE = Path(__file__).with_name("catalogue")
 Seconds = Annotated[float, Field(ge=0, le=600)]
 
 
@@ -154,7 +154,7 @@ def _validate(data: Mapping[str, Any], what: str) -> Drill:
 
 def catalogue(directory: Path = CATALOGUE) -> dict[str, Drill]:
     """All drills by name, in alphabetical order."""
-    return {path.stem: read(path) for path in sorted(directory.glob("*.yaml"))}
+    return {path.stem: read(path) for path in drill_files(directory)}
 
 
 def find(name: str, directory: Path = CATALOGUE) -> Drill:

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from typing import Any
 
-from topologies.drills.load.load_plan import KEY_PREFIX
+from topologies.drills.defaults import KEY_PREFIX
 from topologies.errors import ToolkitError, Unreachable
 from topologies.health.observing.observation import observe_stack
 from topologies.health.observing.shards import live_shards

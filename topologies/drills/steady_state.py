@@ -7,9 +7,10 @@ from concurrent.futures import ThreadPoolExecutor
 import redis
 from redis.crc import key_slot
 
+from topologies.drills.defaults import KEY_PREFIX
 from topologies.drills.events import State
 from topologies.drills.faults.targets import Roles
-from topologies.drills.load.load_plan import KEY_PREFIX, SlotRanges
+from topologies.drills.load.load_plan import SlotRanges
 from topologies.errors import CheckFailed, ToolkitError
 from topologies.health.diagnosing.diagnosis import Diagnosis, diagnose_servers
 from topologies.health.gather import try_writes

@@ -14,6 +14,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import IO, Any
 
+from topologies.drills.defaults import COMMAND_TIMEOUT_SECONDS, COMMAND_WARM_UP_SECONDS
 from topologies.drills.first_use import FIRST_USE_SECONDS, FirstUse
 from topologies.drills.judge.unavailability import ShardWindow
 from topologies.drills.judge.verdict import Verdict
@@ -44,8 +45,8 @@ class UserCommand:
 
     line: str
     connection: Mapping[str, Any] = field(repr=False)
-    warm_up_seconds: float = 2.0
-    timeout_seconds: float = 60.0
+    warm_up_seconds: float = COMMAND_WARM_UP_SECONDS
+    timeout_seconds: float = COMMAND_TIMEOUT_SECONDS
 
     def redacted(self, text: str) -> str:
         return redact(text, self._secrets)

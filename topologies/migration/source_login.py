@@ -7,11 +7,11 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from topologies.errors import InvalidInput, UsageError
-from topologies.migration.authorities import has_public_ca, system_certificates
-from topologies.migration.source import SourceAddress
-from topologies.migration.source_server import Login
-from topologies.servers.connect import ForeignTls, foreign_encryption
-from topologies.util.user_files import read_pem, read_user_text
+lazy from topologies.migration.authorities import has_public_ca, system_certificates
+lazy from topologies.migration.source import SourceAddress
+lazy from topologies.migration.source_server import Login
+lazy from topologies.servers.connect import ForeignTls, foreign_encryption
+lazy from topologies.util.user_files import read_pem, read_user_text
 
 PASSWORD = "REDIS_SOURCE_PASSWORD"  # noqa: S105 - the name of a variable
 SENTINEL_PASSWORD = "REDIS_SENTINEL_PASSWORD"  # noqa: S105 - the name of a variable

@@ -17,7 +17,7 @@ from redis.connection import Connection, SSLConnection
 from redis.retry import Retry
 
 from topologies.servers.timeouts import DEFAULT_TIMEOUTS, Timeouts
-from topologies.util.tls import client_context
+from topologies.util.tls import client_context, node_context
 
 _Connection: Any = Connection
 _SSLConnection: Any = SSLConnection
@@ -40,9 +40,6 @@ WITHOUT_STRICT_CHECKS = {"ssl_exclude_verify_flags": [ssl.VERIFY_X509_STRICT]} i
 # Older cluster clients silently drop this option, and would accept a certificate for any name.
 if "ssl_check_hostname" not in redis.cluster.REDIS_ALLOWED_KEYS:
     redis.cluster.REDIS_ALLOWED_KEYS += ("ssl_check_hostname",)  # type: ignore[assignment]
-
-NO_CHECK_TIME = 0x200000
-"""OpenSSL's X509_V_FLAG_NO_CHECK_TIME, which the ssl module has no name for."""
 
 ANY_NAME = "*"
 
@@ -72,20 +69,11 @@ def foreign_encryption(ca: str, tls: ForeignTls) -> ssl.SSLContext:
     return context
 
 
-@functools.cache
-def _encryption(ca: str, checks_dates: bool = False) -> ssl.SSLContext:
-    """An SSL context that trusts only `ca`. By default it accepts expired certificates, so that `up` can replace them."""
-    context = client_context(ca)
-    if not checks_dates:
-        context.verify_flags |= ssl.VerifyFlags(NO_CHECK_TIME)
-    return context
-
-
 class _EncryptedConnection(_SSLConnection):  # type: ignore[misc]
     """A TLS connection with a cached context. redis-py would load and trust the system's CAs, at 0.02 s per connection."""
 
     def _wrap_socket_with_ssl(self, sock: socket.socket) -> ssl.SSLSocket:
-        return _encryption(self.ca_data).wrap_socket(sock, server_hostname=self.host)
+        return node_context(self.ca_data).wrap_socket(sock, server_hostname=self.host)
 
 
 @functools.cache
@@ -108,7 +96,7 @@ def connect_as_application() -> None:
     """
 
     def wrap(connection: Any, sock: socket.socket) -> ssl.SSLSocket:
-        return _encryption(connection.ca_data, checks_dates=True).wrap_socket(sock, server_hostname=connection.host)
+        return node_context(connection.ca_data, checks_dates=True).wrap_socket(sock, server_hostname=connection.host)
 
     kinds: tuple[Any, ...] = (SSLConnection, _EncryptedConnection)
     for kind in kinds:
@@ -177,7 +165,7 @@ def open_socket(address: tuple[str, int], timeouts: Timeouts, ca: str = "") -> s
     """A bare connection, for the replication protocol, which redis-py does not speak. Raises OSError."""
     opened = socket.create_connection(address, timeouts.connect_seconds)
     opened.settimeout(timeouts.command_seconds)
-    return _encryption(ca).wrap_socket(opened, server_hostname=address[0]) if ca else opened
+    return node_context(ca).wrap_socket(opened, server_hostname=address[0]) if ca else opened
 
 
 def is_redis_at(address: tuple[str, int], seconds: float, ca: str = "") -> bool:

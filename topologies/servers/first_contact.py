@@ -2,6 +2,7 @@
 
 from topologies.errors import ToolkitError
 from topologies.servers.node_connections import Fleet
+from topologies.servers.quick_look import working_first_node
 from topologies.servers.replies import info_fields, text
 from topologies.servers.timeouts import PROBE_TIMEOUTS
 from topologies.stack.inventory import Access
@@ -12,6 +13,8 @@ def first_contact(access: Access) -> str | None:
 
     The order is fixed, so that the URL stays the same while node-1-1 is well.
     """
+    if name := working_first_node(access):
+        return name
     first, *others = access.inventory.data_nodes
     states: dict[str, str | None] = {}
     for nodes in ([first], others):

@@ -6,9 +6,9 @@ from pathlib import Path
 from typing import Any
 
 from topologies.errors import InvalidInput, UsageError
-from topologies.stack.kept import CREDENTIALS_TYPE
 from topologies.stack.pulumi_cli.state_file import revealed
 from topologies.util.user_files import read_user_json
+lazy from topologies.stack.kept import CREDENTIALS_TYPE
 
 COMPONENT_TYPE = "redis:topology:Topology"
 """Part of the URN of every resource below it: a type per topology would replace everything when the topology changes."""

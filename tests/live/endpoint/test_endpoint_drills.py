@@ -9,7 +9,8 @@ from tests.live.outages import Outages
 from tests.live.sandboxes import running_stack
 from tests.waiting import wait_until
 from topologies.docker.volumes.copy_to_volume import copy_to_volume
-from topologies.drills.definition import CATALOGUE, Drill
+from topologies.drills.catalogue_files import CATALOGUE
+from topologies.drills.definition import Drill
 from topologies.drills.judge.verdict import Verdict
 from topologies.drills.load.load_plan import Load
 from topologies.drills.run_drills import run_drill as run_definition

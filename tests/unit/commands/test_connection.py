@@ -25,6 +25,7 @@ def printed(monkeypatch, capsys):
         access = Access(inventory=inventory_of(topology, **fields), credentials=Credentials.of(PASSWORDS))
         monkeypatch.setattr(Stack, "connection", lambda _stack: connection(plan, PASSWORDS, "PEM"))
         monkeypatch.setattr(Stack, "access", lambda _stack: access)
+        monkeypatch.setattr(command, "only_primary", lambda _access: None)
         monkeypatch.setattr(command, "primary_name", lambda _access: "node-2")
         monkeypatch.setattr(command, "first_contact", lambda _access: answering)
         assert exit_code(command.main, ["--stack", "shop", *options]) == code

@@ -7,7 +7,8 @@ import pytest
 
 from tests.unit.observations import inventory_of
 from topologies.drills import alerts
-from topologies.drills.definition import CATALOGUE, read
+from topologies.drills.catalogue_files import CATALOGUE
+from topologies.drills.definition import read
 from topologies.errors import InvalidInput
 
 

@@ -2,8 +2,8 @@
 
 from typing import Any, cast
 
+from topologies.drills.defaults import KEY_PREFIX
 from topologies.drills.leftover_keys import leftover_keys
-from topologies.drills.load.load_plan import KEY_PREFIX
 from topologies.servers.node_connections import Link
 
 

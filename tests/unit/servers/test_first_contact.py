@@ -25,5 +25,6 @@ def test_a_node_in_a_working_cluster_comes_before_one_that_only_answers(monkeypa
             raise Unreachable("silent")
         return f"cluster_state:{states[link.node.name]}\r\n"
 
+    monkeypatch.setattr("topologies.servers.first_contact.working_first_node", lambda _access: None)
     monkeypatch.setattr(Link, "ask", ask)
     assert first_contact(Access(inventory=inventory_of("cluster"), credentials=Credentials.of({"admin": "secret"}))) == chosen

@@ -10,7 +10,8 @@ from tests.unit.backup.test_private_ca import CERTIFICATE
 from tests.unit.security.company import issued
 from topologies.commands.backup import passphrase
 from topologies.commands.drill import read_origin
-from topologies.drills.definition import CATALOGUE, find, read
+from topologies.drills.catalogue_files import CATALOGUE
+from topologies.drills.definition import find, read
 from topologies.errors import InvalidInput
 from topologies.migration.source import SourceAddress
 from topologies.migration.source_login import LoginFiles, read_login

@@ -1,36 +1,30 @@
 """The only place that creates a client of a Docker host."""
 
+__lazy_modules__ = ["docker", "docker.errors", "docker.utils", "topologies.docker.engine.api_client"]
+
 import os
 import re
 import shutil
 import socket
 from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
-from functools import cache
+from functools import cache, partial
 from pathlib import Path
-from types import SimpleNamespace
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, cast
 from urllib.parse import urlsplit
 
 import docker
-import requests
-from docker.errors import APIError, DockerException, NotFound, TLSParameterError
+from docker.errors import DockerException, TLSParameterError
 from docker.utils import kwargs_from_env
-from docker.utils.socket import frames_iter
-from urllib3 import HTTPSConnectionPool
 
-from topologies.docker.engine import podman
+from topologies.docker.engine.api_client import ApiClient, ApiConnection, SshFailure
 from topologies.docker.engine.docker_context import DockerEndpoint, chosen_endpoint
 from topologies.docker.engine.http_proxy import bypass_proxy_for_engine
 from topologies.errors import Unreachable
 from topologies.remedies import Remedy, advised, joined
 from topologies.spec.host_names import LOCAL_HOST
-from topologies.util.real_time import monotonic
 from topologies.util.ssh.destination import parse_address
-from topologies.util.ssh.http_messages import FAILURE_HEADER
 from topologies.util.ssh.shared_multiplexers import multiplexer_socket
-from topologies.util.tls import client_context
 
 if TYPE_CHECKING:  # the models are slow to import, and every first `pulumi up` loads this module
     from topologies.spec.fields.stack import HostSpec
@@ -38,8 +32,6 @@ if TYPE_CHECKING:  # the models are slow to import, and every first `pulumi up` 
 LOCAL_SCHEMES = ("unix://", "npipe://")
 SSH = "ssh://"
 CONNECT_SECONDS = 5.0
-IDLE_SECONDS = 2.0
-"""Remote connections idle for longer are not reused: they still look open after the peer has rebooted."""
 TIMEOUT_SECONDS = 120
 """Timeout per request. It is long because stopping a node takes up to its stop timeout."""
 
@@ -88,136 +80,6 @@ def is_without_engine() -> bool:
     return address.startswith("unix://") and not Path(address.removeprefix("unix://")).exists()
 
 
-class _SshFailure(requests.ConnectionError):
-    """The multiplexer has answered in place of the engine."""
-
-
-class _TlsPool(HTTPSConnectionPool):
-    """Gives each connection its own TLS context.
-
-    urllib3 loads the client's key into the context whenever it connects. OpenSSL can crash if two threads do that to one context.
-    """
-
-    def _new_conn(self) -> Any:
-        connection = super()._new_conn()
-        connection.ssl_context = client_context(ca_file=self.ca_certs)
-        return connection
-
-
-class _Connection(docker.APIClient):
-    """An API client that raises Unreachable when the engine stops answering, and translates Podman's responses.
-
-    `address` is empty until the engine's first response.
-    """
-
-    address = ""
-    is_podman = False
-    _last_request = 0.0
-
-    def prepare_request(self, request: requests.Request) -> requests.PreparedRequest:
-        # Ignore proxies, and REQUESTS_CA_BUNDLE, which would replace the engine's ca.pem. This is set here because the
-        # constructor already sends a request.
-        self.trust_env = False
-        return super().prepare_request(request)
-
-    def get_adapter(self, url: str) -> Any:
-        adapter: Any = super().get_adapter(url)
-        if url.startswith("https://") and isinstance(self.verify, str):
-            adapter.poolmanager.pool_classes_by_scheme = {"https": _TlsPool}
-        return adapter
-
-    def send(self, request: requests.PreparedRequest, **options: Any) -> requests.Response:
-        previous, self._last_request = self._last_request, monotonic()
-        if self.address.startswith("tcp://") and self._last_request - previous > IDLE_SECONDS:
-            self.get_adapter(str(request.url)).close()
-        multiplexed(self.address)  # starts the multiplexer again if it has ended
-        try:
-            response = super().send(request, **options)
-            if FAILURE_HEADER in response.headers:
-                raise _SshFailure(response.json()["message"])
-        except requests.RequestException as error:
-            if not self.address:
-                raise
-            reason = f"no answer within {self.timeout} s" if isinstance(error, requests.ReadTimeout) else str(error)
-            raise Unreachable(f"the Docker engine at {self.address} stopped answering: {reason}") from None
-        self.is_podman = podman.HEADER in response.headers
-        return response
-
-    def _retrieve_server_version(self) -> str:
-        """Ask with a ping, as the `docker` command does. For /version, the engine starts runc and docker-init each time."""
-        try:
-            version = self.get(f"{self.base_url}/_ping", timeout=self.timeout).headers.get("Api-Version")
-        except requests.RequestException as error:
-            raise DockerException(error) from error
-        return version or super()._retrieve_server_version()  # type: ignore[misc]
-
-    def _read_from_socket(self, response: Any, stream: bool, tty: bool = True, demux: bool = False) -> Any:
-        """The output of `exec`. docker-py reads it from the bare socket, and so loses what arrives with the headers."""
-        if stream or demux:
-            return super()._read_from_socket(response, stream, tty, demux)  # type: ignore[misc]
-        self._raise_for_status(response)  # type: ignore[attr-defined]
-        with closing(response):
-            buffered = response.raw._fp.fp
-            frames = frames_iter(SimpleNamespace(fileno=buffered.fileno, recv=buffered.read1), tty)  # type: ignore[no-untyped-call]
-            return b"".join(data for _, data in frames)
-
-    def images(self, *arguments: Any, **options: Any) -> Any:
-        found = super().images(*arguments, **options)
-        return [podman.with_short_tags(image) for image in found] if self.is_podman and not options.get("quiet") else found
-
-    def inspect_container(self, container: Any) -> Any:
-        found = super().inspect_container(container)
-        return podman.as_docker_container(found, self._libpod(f"containers/{found['Id']}/json")) if self.is_podman else found
-
-    def networks(self, *arguments: Any, **options: Any) -> Any:
-        found = super().networks(*arguments, **options)
-        if not self.is_podman:
-            return found
-        own = {network["id"]: network for network in self._libpod("networks/json")}
-        return [podman.as_docker_network(network, own.get(network["Id"], {})) for network in found]
-
-    def exec_inspect(self, exec_id: Any) -> Any:
-        try:
-            return super().exec_inspect(exec_id)
-        except APIError as error:
-            if podman.EXEC_FORGOTTEN not in str(error.explanation):
-                raise
-            return podman.KILLED_EXEC
-
-    def stats(self, container: Any, *arguments: Any, **options: Any) -> Any:
-        try:
-            return super().stats(container, *arguments, **options)
-        except ValueError:  # Docker answers with success and no body, which is not JSON
-            raise NotFound(f"{container} ended while its use of resources was measured") from None
-
-    def update_container(self, container: Any, *arguments: Any, **changes: Any) -> Any:
-        if self.is_podman and "restart_policy" not in changes:  # it would be reset (podman#29790)
-            changes["restart_policy"] = self.inspect_container(container)["HostConfig"]["RestartPolicy"]
-        return super().update_container(container, *arguments, **changes)
-
-    def update_limits(self, container: str, limits: Mapping[str, Any]) -> None:
-        """`docker update` with the fields of the API. docker-py lacks some, such as those of `--cpus` and `--pids-limit`."""
-        api: Any = self
-        policy = self.inspect_container(container)["HostConfig"]["RestartPolicy"]
-        changes = {**limits, "RestartPolicy": policy}
-        api._raise_for_status(api._post_json(api._url("/containers/{0}/update", container), data=changes))
-
-    def remove_network(self, net_id: Any) -> None:
-        # Given an id, Podman removes even a network that containers use.
-        super().remove_network(self.inspect_network(net_id)["Name"] if self.is_podman else net_id)
-
-    def _libpod(self, path: str) -> Any:
-        api: Any = self
-        return api._result(api._get(f"{self.base_url}/v4.0.0/libpod/{path}"), json=True)
-
-
-class _Client(docker.DockerClient):
-    api: _Connection
-
-    def __init__(self, *arguments: Any, **options: Any) -> None:
-        self.api = _Connection(*arguments, **options)
-
-
 def docker_client(host: str, timeout_seconds: int = TIMEOUT_SECONDS) -> docker.DockerClient:
     """Connect to a Docker host. Raises Unreachable if it does not answer.
 
@@ -236,8 +98,9 @@ def connect(endpoint: DockerEndpoint, timeout_seconds: int, is_chosen: bool = Fa
     try:
         _require_listener(address)
         # The constructor asks the engine for its API version.
-        client = _Client(timeout=timeout_seconds, **kwargs_from_env(environment=environment))
+        client = ApiClient(timeout=timeout_seconds, **kwargs_from_env(environment=environment))
         client.api.address = address
+        client.api.keep_reachable = partial(multiplexed, address)
         return client
     except (DockerException, OSError, ValueError) as error:  # ValueError: no valid address
         if is_local(address) and ("Permission denied" in str(error) or "PermissionError" in str(error)):
@@ -245,7 +108,7 @@ def connect(endpoint: DockerEndpoint, timeout_seconds: int, is_chosen: bool = Fa
                 f"this user may not use the Docker engine at {address}; run as root, or join the group that owns the socket"
             ) from None
         if address.startswith(SSH):
-            reason = error.__cause__ if isinstance(error.__cause__, _SshFailure) else "no answer"
+            reason = error.__cause__ if isinstance(error.__cause__, SshFailure) else "no answer"
             raise Unreachable(
                 f"no Docker engine answers at {address}: {reason}",
                 Remedy.DOCKER(address, "info", when="to see whether it answers without a question"),
@@ -281,7 +144,7 @@ def _refused_certificate(address: str, error: str) -> str:
 
 def address_of_client(client: docker.DockerClient) -> str:
     """The address with which a client was opened. For ssh://, its `base_url` is that of a local multiplexer."""
-    return cast(_Connection, client.api).address
+    return cast(ApiConnection, client.api).address
 
 
 def clients_of(hosts: "Mapping[str, HostSpec]") -> dict[str, docker.DockerClient]:

@@ -6,18 +6,16 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from topologies.drills.defaults import CLIENTS, EXTERNAL_TIMEOUT_SECONDS, KEY_PREFIX, RATE
 from topologies.drills.external.address import Address
 from topologies.drills.external.layout import discover
 from topologies.drills.external.scenario import ExternalScenario, Waits, announcement, load_for
 from topologies.drills.limits import Limits
-from topologies.drills.load.load_plan import KEY_PREFIX
 from topologies.drills.report.files import create_folder
 from topologies.drills.script.block import run_script
-from topologies.drills.script.request import CLIENTS, RATE, script_request
+from topologies.drills.script.request import script_request
 from topologies.drills.script.result import ScriptedDrill
 from topologies.errors import UsageError
-
-TIMEOUT_SECONDS = 60.0
 
 
 class ExternalRedis:
@@ -43,7 +41,7 @@ class ExternalRedis:
         clients: int = CLIENTS,
         progress: Callable[[str], None] | None = None,
         prefix: str = KEY_PREFIX,
-        timeout_seconds: float = TIMEOUT_SECONDS,
+        timeout_seconds: float = EXTERNAL_TIMEOUT_SECONDS,
         watch_seconds: float | None = None,
     ) -> Iterator[ScriptedDrill]:
         """Make a `with` block a drill, as on a stack. The result is unknown unless something is seen to happen to the servers.

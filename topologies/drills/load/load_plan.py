@@ -6,6 +6,7 @@ from typing import Any
 
 from redis.crc import key_slot
 
+from topologies.drills.defaults import CLIENTS, KEY_PREFIX, RATE
 from topologies.drills.judge.objectives import policy_of
 from topologies.drills.load.client_containers import CUT_OFF
 from topologies.drills.load.process_settings import ClientSettings, DataNode, Discovery, LaneSettings, Mode
@@ -16,7 +17,6 @@ from topologies.stack.endpoint_entry import EndpointEntry
 from topologies.stack.inventory import Access, Inventory
 from topologies.util.plural import plural
 
-KEY_PREFIX = "redis-topologies:drill"
 SYNCS_PER_SECOND, SYNC_MS = 0.4, 3000
 """What one client can ask for that waits for the disks of primary and replica under `fsync: everysec`."""
 HASH_TAGS = 12
@@ -35,8 +35,8 @@ class Load:
     connection.
     """
 
-    clients: int = 12
-    rate: float = 600.0
+    clients: int = CLIENTS
+    rate: float = RATE
     mode: Mode = "plain"
     acks: int = 0
     acks_ms: int = 300

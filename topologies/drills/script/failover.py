@@ -2,8 +2,8 @@
 
 from collections.abc import Collection
 
+from topologies.drills.defaults import KEY_PREFIX
 from topologies.drills.faults.targets import Roles
-from topologies.drills.load.load_plan import KEY_PREFIX
 from topologies.drills.steady_state import accepts_writes
 from topologies.health.observing.observation import observe_stack
 from topologies.stack.inventory import Access

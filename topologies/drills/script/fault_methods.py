@@ -5,10 +5,11 @@ from collections.abc import Callable
 from contextlib import AbstractContextManager
 from pathlib import Path
 
-from topologies.drills.limits import Limits
-from topologies.drills.script.request import CLIENTS, RATE, ScriptRequest, script_request
-from topologies.drills.script.result import ScriptedDrill
+from topologies.drills.defaults import CLIENTS, RATE
+lazy from topologies.drills.limits import Limits
 lazy from topologies.drills.script.active_faults import ActiveFaults
+lazy from topologies.drills.script.request import ScriptRequest, script_request
+lazy from topologies.drills.script.result import ScriptedDrill
 
 WAIT_SECONDS = 60.0
 FAULT_NAMES = ("crash", "crash-process", "hang", "isolate", "slow-link", "rolling-restart", "switchover", "reshard")

@@ -11,8 +11,6 @@ from topologies.drills.limits import Limits
 from topologies.errors import UsageError
 from topologies.util.progress import Report
 
-RATE = 600.0
-CLIENTS = 12
 MOST_CLIENTS = 500
 
 log = logging.getLogger(__name__)

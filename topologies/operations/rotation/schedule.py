@@ -4,14 +4,14 @@ from collections.abc import Iterator
 from datetime import datetime
 from typing import Literal
 
-from topologies.health.observing.observation import Observation
-from topologies.operations.rotation.authority import authority_term
-from topologies.security.ca_folder import load_certificates
-from topologies.security.certificate_authority import issue_time
-from topologies.security.certificate_lifetimes import renewal_time
-from topologies.security.rotation_phases import Rotations
-from topologies.spec.durations import Duration, seconds_of
-from topologies.stack.inventory import Inventory, Login
+lazy from topologies.health.observing.observation import Observation
+lazy from topologies.operations.rotation.authority import authority_term
+lazy from topologies.security.ca_folder import load_certificates
+lazy from topologies.security.certificate_authority import issue_time
+lazy from topologies.security.certificate_lifetimes import renewal_time
+lazy from topologies.security.rotation_phases import Rotations
+lazy from topologies.spec.durations import Duration, seconds_of
+lazy from topologies.stack.inventory import Inventory, Login
 
 What = Literal["passwords", "certificates", "ca"]
 

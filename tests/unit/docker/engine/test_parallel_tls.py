@@ -9,7 +9,7 @@ import pytest
 import requests
 from docker.tls import TLSConfig
 
-from topologies.docker.engine.docker_client import _Connection
+from topologies.docker.engine.api_client import ApiConnection
 
 
 def test_no_two_connections_share_a_tls_context(monkeypatch):
@@ -22,7 +22,7 @@ def test_no_two_connections_share_a_tls_context(monkeypatch):
     monkeypatch.setattr(ssl.SSLContext, "wrap_socket", refuse)
     with socket.create_server(("127.0.0.1", 0)) as server:
         address, tls = f"tcp://127.0.0.1:{server.getsockname()[1]}", TLSConfig(ca_cert=certifi.where(), verify=True)
-        with closing(_Connection(address, version="1.41", tls=tls)) as client:
+        with closing(ApiConnection(address, version="1.41", tls=tls)) as client:
             for _ in range(2):
                 with pytest.raises(requests.exceptions.SSLError):
                     client.ping()
