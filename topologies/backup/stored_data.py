@@ -8,6 +8,7 @@ from datetime import UTC, datetime
 from topologies.backup.job.protocol import Show
 from topologies.backup.job.run_job import run_job
 from topologies.backup.point_in_time.extract_moment import extracted_moment
+from topologies.backup.point_in_time.restore_plan import StackRestorePlan
 from topologies.backup.repository.catalogue import LATEST
 from topologies.backup.repository.manifest import Manifest, gaps
 from topologies.backup.restore.extract import extracted
@@ -19,11 +20,12 @@ from topologies.util.progress import Report
 
 @dataclass(frozen=True)
 class StoredData:
-    """The files of all shards, on one temporary volume. `name` is for messages; a second of the archive has no `manifest`."""
+    """The files of all shards, on one temporary volume. `name` is for messages. A backup has a `manifest`, a second a `plan`."""
 
     name: str
     contents: list[FilesOnVolume]
     manifest: Manifest | None = None
+    plan: StackRestorePlan | None = None
 
 
 @contextmanager
@@ -32,8 +34,8 @@ def stored_data(
 ) -> Iterator[StoredData]:
     """Read a backup out of the repository, or with `at` that Unix second out of the archive of `owner`."""
     if at is not None:
-        with extracted_moment(backups, at, report, owner) as (_, contents):
-            yield StoredData(f"second {utc_time(at)}", contents)
+        with extracted_moment(backups, at, report, owner) as (plan, contents):
+            yield StoredData(f"second {utc_time(at)}", contents, plan=plan)
         return
     manifest = run_job(backups, Show(backup, to_restore=True))
     if missing := gaps(manifest):

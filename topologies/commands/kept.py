@@ -8,6 +8,7 @@ from typing import Annotated, Any
 import typer
 
 from topologies.commands._command import JsonOption, NameOption, new_app, stack_of
+from topologies.commands._key_lists import key_lines, keys_as_data
 from topologies.commands._output import make_console, print_json
 from topologies.errors import CheckFailed, ExitCode, HoldsData, InvalidInput, UsageError
 from topologies.remedies import Advice, Remedy, advised
@@ -17,7 +18,6 @@ from topologies.util.plural import plural
 lazy from topologies.data.forgotten_files import ForgottenFiles, list_forgotten_files
 lazy from topologies.data.kept_folders import Conflicts, delete_folder, mark_conflicts, mark_merged
 lazy from topologies.data.kept_merge import Decision, Findings, merge_folder
-lazy from topologies.data.log_commands import Key
 lazy from topologies.docker.state.state_guard import current_access
 lazy from topologies.docker.volumes.kept_files import KeptFiles, KeptListing, list_kept_files
 lazy from topologies.health.diagnosing.preconditions import merge_refusal, require_primaries
@@ -27,8 +27,6 @@ lazy from topologies.operations.standby.site import Site, answering, other_site
 lazy from topologies.stack.inventory import Access, Inventory
 lazy from topologies.stack.lock import REPAIR
 lazy from topologies.stack.stack import locks_of
-
-KEYS_SHOWN = 20
 
 app = new_app(help=__doc__)
 
@@ -225,11 +223,11 @@ def _describe(kept: KeptFiles, findings: Findings, target: str, dry_run: bool) -
             "It does not see lost deletes either."
         )
     missing_conflicts = set(findings.missing_conflicts)
-    lines += _key_lines("missing" if dry_run else "written, but not found afterwards; run the merge again", findings.missing)
-    lines += _key_lines("to overwrite" if dry_run else "overwritten", findings.overwritten)
-    lines += _key_lines("to delete" if dry_run else "deleted", findings.deleted)
-    lines += _key_lines("conflicts that the stack lacks, and may have deleted", findings.missing_conflicts)
-    lines += _key_lines(
+    lines += key_lines("missing" if dry_run else "written, but not found afterwards; run the merge again", findings.missing)
+    lines += key_lines("to overwrite" if dry_run else "overwritten", findings.overwritten)
+    lines += key_lines("to delete" if dry_run else "deleted", findings.deleted)
+    lines += key_lines("conflicts that the stack lacks, and may have deleted", findings.missing_conflicts)
+    lines += key_lines(
         "conflicts of which the stack keeps its own value", [key for key in findings.conflicts if key not in missing_conflicts]
     )
     if findings.lost_commands:
@@ -240,16 +238,6 @@ def _describe(kept: KeptFiles, findings: Findings, target: str, dry_run: bool) -
     if findings.definitions:
         lines.append(f"  {'would be added' if dry_run else 'added'} for Search: {', '.join(findings.definitions)}")
     return [*lines, *(f"  {note}" for note in findings.notes)]
-
-
-def _key_lines(title: str, keys: Sequence[Key]) -> list[str]:
-    shown = [f"    {_text(name)}{f' (database {database})' if database else ''}" for database, name in sorted(keys)[:KEYS_SHOWN]]
-    more = [f"    and {len(keys) - KEYS_SHOWN:,} more, which --json lists"] if len(keys) > KEYS_SHOWN else []
-    return [f"  {title}:", *shown, *more] if keys else []
-
-
-def _text(name: bytes) -> str:
-    return name.decode(errors="backslashreplace")
 
 
 def _as_data(kept: KeptFiles) -> dict[str, Any]:
@@ -266,7 +254,7 @@ def _findings_as_data(findings: Findings) -> dict[str, Any]:
         "conflicts": findings.conflicts,
         "different": [key for key in findings.conflicts if key not in lacked],
     }
-    keys = {title: [{"database": number, "key": _text(name)} for number, name in sorted(found)] for title, found in lists.items()}
+    keys = {title: keys_as_data(found) for title, found in lists.items()}
     return {
         "identical": findings.identical,
         **keys,

@@ -8,20 +8,19 @@ from dataclasses import dataclass, field
 from enum import Enum
 
 from topologies.data.copy.key_states import State
-from topologies.data.copy.merge import Differences, Merge
+from topologies.data.copy.merge import Differences, Merge, await_replicas
+from topologies.data.copy.merge_room import require_free_memory
 from topologies.data.copy.module_state import read_search
 from topologies.data.copy.target_readiness import require_writable
-from topologies.data.copy.target_shards import TargetConnection, connect, disconnect, find_targets
+from topologies.data.copy.target_shards import connect, disconnect, find_targets
 from topologies.data.file_formats import Damaged
 from topologies.data.kept_evidence import Evidence, all_keys, gather_evidence, loaded
 from topologies.data.kept_folders import downloaded
 from topologies.data.log_commands import Key
 from topologies.docker.volumes.kept_files import KeptFiles
-from topologies.errors import CheckFailed, InvalidInput
+from topologies.errors import InvalidInput
 from topologies.spec.modules import search
 from topologies.stack.inventory import Access, Inventory
-
-REPLICA_SECONDS = 20
 
 
 class Decision(Enum):
@@ -85,13 +84,12 @@ def merge_folder(
                 findings, expected = _plan(merge, merge.compare(keys), evidence, decision, target.inventory)
                 if findings.changed_keys and not dry_run:
                     if not target.inventory.may_evict:
-                        merge.require_room(target.inventory, findings.changed_keys)
+                        require_free_memory(target.inventory, primaries, merge.growth(findings.changed_keys), can_consent=True)
                     require_writable(target, shards)
                     _apply(merge, findings, expected, target.inventory.may_evict)
                 _merge_definitions(merge, read_search(scratch), findings, evidence, decision, dry_run)
                 if not dry_run and (findings.changed_keys or findings.definitions):
-                    for primary in primaries.values():
-                        _await_replicas(primary)
+                    await_replicas(primaries.values())  # the files may be pruned after a merge
                 return findings
             finally:
                 disconnect(primaries)
@@ -154,10 +152,3 @@ def _merge_definitions(
             dictionaries={name: terms for name, terms in kept.dictionaries.items() if name in names},
         )
     findings.definitions, findings.notes = merge.add_definitions(kept, dry_run)
-
-
-def _await_replicas(primary: TargetConnection) -> None:
-    """The files may be pruned after a merge, so the keys must not depend on one server."""
-    online = sum("state=online" in value for value in primary.info("replication").values())
-    if online and primary.ask("WAIT", online, REPLICA_SECONDS * 1000) < online:  # type: ignore[operator]
-        raise CheckFailed(f"the replicas of {primary.node.name} did not get the merged keys in {REPLICA_SECONDS} s")

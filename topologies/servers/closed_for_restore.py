@@ -23,6 +23,8 @@ FILES = "files-"
 """How the name begins for the files of `replay`."""
 KEYS = "keys-of-"
 """How the name begins for a backup that is copied key by key. The name of the backup follows."""
+CHOSEN = "chosen-keys-of-"
+"""How the name begins for some keys of a backup or of a point in time. It does not tell which keys."""
 CHECK = "last-look-before-"
 """How the name begins while applications are locked out to see whether they have written something. It was not given up."""
 NO_COPIES = ("-psync", "-sync")
@@ -55,7 +57,7 @@ def is_given_up(name: str | None) -> bool:
 
 def is_copied_by_key(name: str | None) -> bool:
     """Whether a closed node may hold only a part of any data: a copy key by key deletes the former keys first."""
-    return name is not None and name.startswith((FILES, MOMENT, KEYS))
+    return name is not None and name.startswith((FILES, MOMENT, KEYS, CHOSEN))
 
 
 def is_for_migration(name: str | None) -> bool:

@@ -7,8 +7,8 @@ import pytest
 from tests.unit.backup.test_backup_parts import inventory, manifest, record
 from tests.unit.projects import checkout
 from topologies.backup.repository.manifest import Manifest
-from topologies.backup.restore import shard_count as module
-from topologies.backup.restore.shard_count import bring_up, is_new, require_shards, spec_of
+from topologies.backup.restore import new_target as module
+from topologies.backup.restore.new_target import bring_up, empty_spec, is_new, require_shards, spec_of
 from topologies.backup.stack_backups import StackBackups
 from topologies.errors import CheckFailed, InvalidInput, UsageError
 from topologies.spec.fields.backup import BackupSettings
@@ -38,6 +38,19 @@ def test_the_copy_is_as_its_source_but_for_the_shards_and_is_born_from_the_backu
 def test_any_topology_becomes_a_cluster(topology: str) -> None:
     made = Spec.model_validate(spec_of(backup(topology), BACKUPS, 3, "copy"))
     assert (made.topology, made.shard_count) == ("cluster", 3)
+
+
+@pytest.mark.parametrize("topology", ["standalone", "replication", "sentinel", "cluster"])
+def test_without_shards_the_copy_has_the_topology_of_its_source(topology: str) -> None:
+    made = Spec.model_validate(spec_of(backup(topology), BACKUPS, None, "copy"))
+    assert (made.topology, made.data.on_destroy) == (topology, Spec(topology="standalone").data.on_destroy)
+
+
+def test_a_stack_for_some_keys_shares_nothing_with_its_source() -> None:
+    source = backup("sentinel", endpoint={"name": "redis"}, tls={"mode": "required", "ca": "/srv/ca"})
+    made = Spec.model_validate(empty_spec(source.spec, None, "copy"))
+    assert (made.restore_from, made.backup.schedule, made.tls.ca) == (None, None, None)
+    assert made.endpoint and made.endpoint.name != "redis"
 
 
 def test_what_cannot_be_is_refused_beforehand() -> None:

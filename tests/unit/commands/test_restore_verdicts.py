@@ -3,7 +3,7 @@
 import pytest
 
 from topologies.backup.restore.by_files import FileRestoreResult
-from topologies.commands import backup, replay, restore
+from topologies.commands import _restore_output, backup, replay
 from topologies.data.copy.copy_snapshots import CopyResult
 from topologies.data.digest import Comparison
 
@@ -17,7 +17,7 @@ REHEARSED = {
 @pytest.mark.parametrize(
     "show",
     [
-        pytest.param(lambda: restore.show(FileRestoreResult("b", "shop", {}, comparison=PARTLY)), id="by files"),
+        pytest.param(lambda: _restore_output.show(FileRestoreResult("b", "shop", {}, comparison=PARTLY)), id="by files"),
         pytest.param(lambda: replay.show(CopyResult(8, 80, 1, 2, 3, 4, PARTLY, resumed=False), "shop"), id="by copy"),
         pytest.param(lambda: print(backup.digest_outcome(PARTLY)), id="verify"),
         pytest.param(lambda: backup.show_rehearsal(REHEARSED, as_json=False), id="rehearse"),

@@ -11,7 +11,9 @@ from topologies.backup.restore.extract import extracted
 from topologies.backup.restore.options import RestoreOptions
 from topologies.backup.restore.prepare_nodes import close_for_restore, start_nodes
 from topologies.backup.stack_backups import StackBackups
-from topologies.data.copy.copy_snapshots import CopyResult, copy_into_stack, ignore
+from topologies.data.copy.copy_snapshots import CopyResult, copy_into_stack
+from topologies.data.copy.key_filter import ALL_KEYS, KeyFilter
+from topologies.data.copy.side_by_side import ignore
 from topologies.data.copy.stream import CopyProgress
 from topologies.data.scratch_content import Content
 from topologies.docker.containers.node_containers import Containers
@@ -46,10 +48,13 @@ def copy_into_closed_stack(
     say: Report = ignore,
     watch: CopyProgress = ignore,
     within_up: bool = False,
+    key_filter: KeyFilter = ALL_KEYS,
+    guard: Callable[[], None] = ignore,
 ) -> CopyResult:
     """Copy `contents` into a stack while applications are locked out; `name` identifies this restore.
 
-    `within_up`: the caller is `pulumi up`. Raises Busy while a conflicting command runs, and what `copy_into_stack` raises.
+    `within_up`: the caller is `pulumi up`. `guard` runs once applications are locked out, and may raise to prevent any change.
+    Raises Busy while a conflicting command runs, and what `copy_into_stack` raises.
     """
     nodes = access.inventory.data_nodes
     with (
@@ -63,10 +68,15 @@ def copy_into_closed_stack(
         given_up = replace or (bool(unfinished) and all(map(is_given_up, unfinished)))
 
         def close(last_look: Callable[[], None]) -> None:
-            say("closing the stack to applications")
-            close_for_restore(access, nodes, name, last_look)
+            def look() -> None:
+                guard()
+                last_look()
 
-        result = copy_into_stack(access, contents, given_up, resume=unfinished == {name}, watch=watch, say=say, begin=close)
+            say("closing the stack to applications")
+            close_for_restore(access, nodes, name, look)
+
+        resume = unfinished == {name}
+        result = copy_into_stack(access, contents, given_up, resume, watch=watch, say=say, begin=close, key_filter=key_filter)
         discard_restored(access)
         save_copied_keys(access, say)
         open_nodes(access, Containers(access.inventory), nodes)

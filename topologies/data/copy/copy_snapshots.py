@@ -5,10 +5,8 @@ compared with each other and with what the stack can hold. Keys of modules are c
 """
 
 import math
-import threading
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import dataclass
 from functools import partial, reduce
@@ -16,8 +14,11 @@ from itertools import combinations
 from operator import add
 from typing import Any
 
+from topologies.data.copy.key_filter import ALL_KEYS, KeyFilter
+from topologies.data.copy.loading import load_snapshots
 from topologies.data.copy.module_state import copy_search, read_search, require_search_fits
 from topologies.data.copy.opaque_keys import require_faithful_copies
+from topologies.data.copy.side_by_side import each, ignore
 from topologies.data.copy.snapshot_requirements import (
     library_conflict,
     loaded_keys,
@@ -34,7 +35,7 @@ from topologies.data.copy.target_shards import TargetConnection, TargetShards, c
 from topologies.data.digest import Comparison, Digest, boundaries_from, compare_copies, compare_until_certain, of_data
 from topologies.data.scratch_content import Content
 from topologies.data.scratch_log import name_of, too_many_databases
-from topologies.data.scratch_server import DUMP_SECONDS, ScratchConnection, ScratchServer, scratch_server
+from topologies.data.scratch_server import DUMP_SECONDS, ScratchConnection, ScratchServer
 from topologies.data.snapshot_digest import digest_scratch
 from topologies.data.stack_digest import digest_stack
 from topologies.errors import CheckFailed, HoldsData, InvalidInput, ToolkitError, Undetermined, Unreachable
@@ -50,8 +51,6 @@ from topologies.util.plural import plural
 from topologies.util.progress import Report
 from topologies.util.waiting import Deadline
 
-WIDTH = 4
-"""Snapshots that are loaded, and copied, at the same time."""
 FAILOVER_SECONDS = 60.0
 """How long a stack may take until all keys have a primary again."""
 POLL_SECONDS = 0.5
@@ -61,10 +60,6 @@ local step = redis.call('SCAN', ARGV[1], 'COUNT', 2000)
 for _, key in ipairs(step[2]) do redis.call('UNLINK', key) end
 return step[1]
 """
-
-
-def ignore(*_: object) -> None:
-    """For callers that want no progress."""
 
 
 @dataclass(frozen=True)
@@ -104,8 +99,9 @@ def copy_into_stack(
     watch: CopyProgress = ignore,
     say: Report = ignore,
     begin: Callable[[Callable[[], None]], None] = lambda last_look: last_look(),
+    key_filter: KeyFilter = ALL_KEYS,
 ) -> CopyResult:
-    """Make the stack hold exactly what the snapshots hold together. Applications must be locked out meanwhile.
+    """Make the stack hold exactly what `key_filter` chooses of the snapshots. Applications must be locked out meanwhile.
 
     `begin` is called before the first change. It locks applications out, and then calls its argument, which raises HoldsData when
     they have written something until then. With `resume`, a copy of the same snapshots that was killed goes on where it stopped:
@@ -116,12 +112,11 @@ def copy_into_stack(
     began = time.monotonic()
     shards = find_targets(access)
     with ExitStack() as stack:
-        say(f"loading {plural(len(snapshots), 'snapshot')} into scratch servers")
-        loaded = _load(stack, access, snapshots, say)
+        loaded = _load(stack, access, snapshots, key_filter, say)
         _require_distinct_keys(snapshots, [one.scratch for one in loaded])
         require_room(access.accepting_eviction(replace), shards, [one.scratch for one in loaded])
         require_faithful_copies(access.inventory, [one.scratch for one in loaded if one.digest.opaque])
-        definitions = _each(loaded, lambda one, _: read_search(one.scratch))
+        definitions = each(loaded, lambda one, _: read_search(one.scratch))
         all_keys = sum(one.scratch.ask_once(loaded_keys) for one in loaded)
         expected = reduce(add, (one.digest for one in loaded))
         if expected.all.keys * 2 < all_keys:
@@ -140,7 +135,7 @@ def copy_into_stack(
         for note in _copy_module_state(access, shards, definitions):
             say(note)
         say("going on where an earlier run stopped" if resumed else "copying keys")
-        positions = _each(loaded, lambda one, told: _copy(access, one, told, say), watch)
+        positions = each(loaded, lambda one, told: _copy(access, one, told, say), watch)
         streamed_seconds = time.monotonic() - began
         say("waiting for replicas")
         _await_replicas(access)
@@ -150,7 +145,9 @@ def copy_into_stack(
             expected, lambda: digest_stack(access, expected.boundaries_ms, gently=False).total, compare_copies
         )
     _require_equal(access, comparison)
-    keys, size = sum(one.keys for one in positions), sum(one.bytes for one in positions)
+    # SCAN can return a key twice while a table shrinks, as it does after a filter.
+    keys = min(sum(one.keys for one in positions), expected.all.keys)
+    size = sum(one.bytes for one in positions)
     return CopyResult(
         keys, size, loaded_seconds, streamed_seconds, redundant_seconds, time.monotonic() - began, comparison, resumed,
         expired=max(0, all_keys - keys),
@@ -168,18 +165,12 @@ def _require_equal(access: Access, comparison: Comparison) -> None:
 # ---- the snapshots ----------------------------------------------------------------------------------------------------------
 
 
-def _load(stack: ExitStack, access: Access, snapshots: Sequence[Content], say: Report) -> list[LoadedSnapshot]:
-    """Load all snapshots and read their digests; scratch servers that a killed run has left are used again."""
-    inventory = access.inventory
-
-    def load(snapshot: Content, _: CopyProgress) -> ScratchServer:
-        server = scratch_server(inventory.stack, f"replay-{snapshot.name}", inventory.temporary_engine, snapshot)
-        scratch = server.__enter__()
-        stack.push(server)
-        say(f"snapshot {snapshot.name} is loaded")
-        return scratch
-
-    scratches = _each(snapshots, load)
+def _load(
+    stack: ExitStack, access: Access, snapshots: Sequence[Content], key_filter: KeyFilter, say: Report
+) -> list[LoadedSnapshot]:
+    """Load all snapshots and read their digests."""
+    loaded = load_snapshots(stack, access.inventory, snapshots, say, purpose="replay", key_filter=key_filter)
+    scratches = [snapshot.scratch for snapshot in loaded]
     notes: list[tuple[Any, Any]] = [
         scratch.ask_once(partial(_read_notes, snapshot)) for snapshot, scratch in zip(snapshots, scratches, strict=True)
     ]
@@ -194,7 +185,7 @@ def _load(stack: ExitStack, access: Access, snapshots: Sequence[Content], say: R
             scratch.ask_once(lambda session: CopyNotes(session).write("digest", data))
         return LoadedSnapshot(scratch, digest, position is not None)
 
-    return _each([(scratch, one, note[1]) for scratch, one, note in zip(scratches, known, notes, strict=True)], read)
+    return each([(scratch, one, note[1]) for scratch, one, note in zip(scratches, known, notes, strict=True)], read)
 
 
 def _read_notes(snapshot: Content, session: ScratchConnection) -> tuple[Any, Any]:
@@ -210,7 +201,7 @@ def _require_distinct_keys(snapshots: Sequence[Content], scratches: Sequence[Scr
     """Raises InvalidInput when two snapshots have the same key. Those of a cluster's shards share no slot, which is proof."""
     if len(scratches) < 2:
         return
-    slots = _each(scratches, lambda scratch, _: scratch.ask_once(used_slots))
+    slots = each(scratches, lambda scratch, _: scratch.ask_once(used_slots))
     for first, second in combinations(range(len(scratches)), 2):
         if not (common := slots[first] & slots[second]):
             continue
@@ -269,7 +260,7 @@ def _require_space(
     with suppress(CheckFailed):
         require(dict.fromkeys(capacities, everything))
         return
-    found = _each(sources, lambda one, _: one.ask_once(lambda session: memory_by_target(session, shards)))
+    found = each(sources, lambda one, _: one.ask_once(lambda session: memory_by_target(session, shards)))
     require({name: sum(sizes.get(name, 0) for sizes in found) for name in capacities})
 
 
@@ -382,35 +373,3 @@ def _await_replicas(access: Access) -> None:
             deadline.restart()
         if not deadline.pause(", ".join(missing) or "no primary answers"):
             raise CheckFailed(deadline.timeout_message)
-
-
-# ---- side by side -----------------------------------------------------------------------------------------------------------
-
-
-def _each[S, T](items: Sequence[S], do: Callable[[S, CopyProgress], T], watch: CopyProgress = ignore) -> list[T]:
-    """Do something with several items at the same time; the first failure ends the others at their next step."""
-    stop, lock = threading.Event(), threading.Lock()
-
-    def progress(keys: int, size: int) -> None:
-        if stop.is_set():
-            raise Undetermined("another one failed")
-        with lock:
-            watch(keys, size)
-
-    def one(item: S) -> T:
-        try:
-            return do(item, progress)
-        except BaseException:
-            stop.set()
-            raise
-
-    with ThreadPoolExecutor(min(WIDTH, max(1, len(items))), thread_name_prefix="copy") as pool:
-        jobs = [pool.submit(one, item) for item in items]
-        try:
-            return [job.result() for job in jobs]
-        except BaseException as error:
-            stop.set()
-            pool.shutdown(cancel_futures=True)
-            failures = [failure for job in jobs if job.done() and not job.cancelled() and (failure := job.exception())]
-            first = next((f for f in failures if isinstance(f, ToolkitError) and not isinstance(f, Undetermined)), error)
-            raise first from None

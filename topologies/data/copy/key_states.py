@@ -38,6 +38,13 @@ def fingerprints(ask: Ask, keys: Sequence[bytes]) -> dict[bytes, tuple[object, .
     return found
 
 
+def surely_differ(first: tuple[object, ...] | None, second: tuple[object, ...] | None) -> bool:
+    """Whether two fingerprints tell that their keys differ. Unequal DUMPs do not. Pure."""
+    if first is None or second is None:
+        return False
+    return first != second if first[0] == STRING else first[:2] != second[:2]
+
+
 def digest_of(ask: Ask, database: int, keys: Sequence[bytes]) -> object:
     """Slower than `fingerprints`, but the bytes of equal values differ with their encoding, and with the order of hash tables."""
     digest = DigestReader(ask, ()).read_keys({database: keys}).all

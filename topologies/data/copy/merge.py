@@ -4,7 +4,7 @@ Each write is conditional, so a key that an application writes meanwhile stays a
 """
 
 import re
-from collections import defaultdict
+from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
@@ -13,23 +13,34 @@ from typing import Any
 
 from redis.crc import key_slot
 
-from topologies.data.copy.key_states import Ask, State, digest_of, fingerprints, in_batches, read_states, read_values, scan
+from topologies.data.copy.key_states import (
+    Ask,
+    State,
+    digest_of,
+    fingerprints,
+    in_batches,
+    read_states,
+    read_values,
+    scan,
+    surely_differ,
+)
 from topologies.data.copy.key_values import NO_EXPIRY, STRING, KeyValues
 from topologies.data.copy.large_keys import copy_in_parts
+from topologies.data.copy.opaque_keys import READABLE_TYPES
 from topologies.data.copy.target_shards import TargetConnection, TargetShards
 from topologies.data.log_commands import Key
 from topologies.data.scratch_server import ScratchConnection
 from topologies.errors import CheckFailed
-from topologies.servers.capacity import ADD_CONSENT, more_memory
 from topologies.servers.key_connection import RawCommand
 from topologies.servers.resp import restore_command
 from topologies.servers.server_connection import Refused
 from topologies.spec.modules import search, time_series
-from topologies.stack.inventory import Inventory
-from topologies.util.byte_sizes import format_bytes
 
 OWN_KEY = re.compile(rb"\{?redis-topologies[:}]")
 """Keys of drills, probes and journals. They are no data of the user's, and an old journal must not come back."""
+KEY_OVERHEAD_BYTES = 64
+"""What MEMORY USAGE leaves out: the entries of a key in the tables of keys and expiries."""
+REPLICA_SECONDS = 20
 
 
 @dataclass
@@ -75,7 +86,8 @@ class Merge:
         for database, target, names in self._steps(scan(self._session) if keys is None else in_batches(keys)):
             kept, live = fingerprints(self._session.ask, names), fingerprints(_asking(target), names)
             doubtful = [key for key in kept if key in live and (kept[key] is None or kept[key] != live[key])]
-            changed = self._find_different(database, target, doubtful)
+            changed = [key for key in doubtful if surely_differ(kept[key], live[key])]
+            changed += self._find_different(database, target, [key for key in doubtful if key not in changed])
             found.missing += [(database, key) for key in kept if key not in live]
             found.changed += [(database, key) for key in changed]
             found.surplus += [(database, key) for key in live if key not in kept]
@@ -94,22 +106,27 @@ class Merge:
             states |= {(database, name): state for name, state in read_states(_asking(target), database, names).items()}
         return states
 
-    def require_room(self, inventory: Inventory, keys: Sequence[Key]) -> None:
-        """Raises CheckFailed when the keys would fill a primary, which would then evict live keys or refuse writes."""
-        needed: dict[str, int] = defaultdict(int)
+    def keys_of_modules(self, keys: Sequence[Key]) -> set[Key]:
+        """Those of the keys that have the type of a module on the scratch server."""
+        found: set[Key] = set()
+        for database, _, names in self._steps(in_batches(keys)):
+            kinds = self._session.ask_all([("TYPE", name) for name in names])
+            found |= {(database, name) for name, kind in zip(names, kinds, strict=True) if kind not in READABLE_TYPES}
+        return found
+
+    def growth(self, keys: Sequence[Key]) -> Counter[str]:
+        """The bytes of memory that each primary needs to take these keys. The largest counts twice, because it is in transit."""
+        growth = Counter[str]()
+        largest = Counter[str]()
         for _, target, names in self._steps(in_batches(keys)):
-            usage: list[RawCommand] = [("MEMORY", "USAGE", name) for name in names]
-            for kept, live in zip(self._session.ask_all(usage), target.ask_here(usage), strict=True):
-                needed[target.node.name] += max(0, (kept or 0) - (_worked(target, live) or 0))
-        for name, size in needed.items():
-            memory = self._targets[name].info("memory")
-            limit, used = int(memory["maxmemory"]), int(memory["used_memory"]) - int(memory["mem_not_counted_for_evict"])
-            if limit and size and used + size > limit:
-                free = format_bytes(max(0, limit - used))
-                problem = f"{name} has room for {free}, and its missing keys take {format_bytes(size)}"
-                if inventory.is_cache:
-                    problem += f" ({ADD_CONSENT})"
-                raise CheckFailed(problem, more_memory(inventory.stack, used + size))
+            node = target.node.name
+            kept_sizes = self._session.ask_all([("MEMORY", "USAGE", name, "SAMPLES", 0) for name in names])
+            live_sizes = target.ask_here([("MEMORY", "USAGE", name) for name in names])
+            for kept, live in zip(kept_sizes, live_sizes, strict=True):
+                if kept:
+                    growth[node] += max(0, kept - live) if _worked(target, live) else kept + KEY_OVERHEAD_BYTES
+                    largest[node] = max(largest[node], kept)
+        return growth + largest
 
     def add(self, keys: Sequence[Key], may_evict: bool) -> Outcome:
         """Write keys unless they exist, and look for each at its primary. A cache that `may_evict` can have dropped one."""
@@ -235,6 +252,14 @@ class Merge:
                 yield None
         finally:
             target.ask_here([("UNLINK", draft)])
+
+
+def await_replicas(primaries: Iterable[TargetConnection]) -> None:
+    """Wait until the replicas have what was written on these connections, so that a failover does not take it back."""
+    for primary in primaries:
+        online = sum("state=online" in value for value in primary.info("replication").values())
+        if online and primary.ask("WAIT", online, REPLICA_SECONDS * 1000) < online:  # type: ignore[operator]
+            raise CheckFailed(f"the replicas of {primary.node.name} did not get the merged keys in {REPLICA_SECONDS} s")
 
 
 def _write_if_unchanged(target: TargetConnection, database: int, key: bytes, expected: State, command: RawCommand) -> bool:

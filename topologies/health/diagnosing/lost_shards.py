@@ -11,7 +11,7 @@ from topologies.health.observing.observation import Observation, abandon_advice
 from topologies.health.observing.shards import LiveShard, live_shards
 from topologies.health.observing.slots import cluster_slots
 from topologies.remedies import Advice, Remedy, by_hand
-from topologies.servers.closed_for_restore import CHECK, FILES, KEYS, MOMENT, backup_to_come, split_source
+from topologies.servers.closed_for_restore import CHECK, CHOSEN, FILES, KEYS, MOMENT, backup_to_come, split_source
 from topologies.stack.inventory import Inventory
 
 
@@ -68,7 +68,8 @@ def continued_restore(observation: Observation, inventory: Inventory, has_backup
     # Nodes that release 0.8 has closed name no source.
     may_be_declared = restore_from and is_backup and source in (None, restore_from.stack)
     by_up = (Remedy.UP(stack, when="if it is the backup of `restore_from`"),) if may_be_declared else ()
-    if not has_backups and source is None:
+    # The name does not have the patterns of chosen keys, and a command without them would bring the excluded ones.
+    if name.startswith(CHOSEN) or (not has_backups and source is None):
         abandon = abandon_advice(observation, when="if the `replay` or `restore` cannot be repeated")
         return *by_up, by_hand("run the same `replay` or `restore` again"), abandon
     if name.startswith(FILES):

@@ -8,7 +8,7 @@ import pytest
 
 from tests.unit.drills.stacks import inventory
 from topologies.backup.restore.by_files import FileRestoreResult
-from topologies.commands.restore import as_common_data
+from topologies.commands._restore_output import as_common_data
 from topologies.data.copy.copy_snapshots import CopyResult
 from topologies.data.digest import Comparison
 from topologies.docker.containers.node_containers import run_script, uptime_seconds

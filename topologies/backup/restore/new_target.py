@@ -1,7 +1,8 @@
-"""`restore --shards N`: checks the number of shards of a running stack, or creates a cluster with that number."""
+"""Creates the stack that `restore --into` names if there is none, like the source or with the shards of `--shards`."""
 
 import sys
 from collections.abc import Mapping
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
@@ -22,8 +23,18 @@ from topologies.stack.pulumi_cli.terminal import run_visibly
 from topologies.stack.spec_project import SpecProject, SpecStack
 from topologies.stack.stack import Project
 from topologies.stack.stack_config import GENERATED
-from topologies.throwaway.isolation import LEFT_OUT
+from topologies.throwaway.isolation import copied_spec, isolated
 from topologies.util.plural import plural
+
+
+@dataclass(frozen=True)
+class NewStack:
+    """A stack that was created with the data of a backup. `spec` is the file of its spec."""
+
+    spec: Path
+    shards: int
+    key_count: int
+    seconds: float
 
 
 def require_shards(inventory: Inventory, shards: int) -> None:
@@ -50,27 +61,37 @@ def is_new(project: Project, name: str) -> bool:
     if stack.is_declared:
         raise UsageError(
             f"stack {stack} has a spec and is not up; use a name that is free",
-            Remedy.UP(stack, when="to restore into that stack", first="set its shards in the spec"),
+            Remedy.UP(stack, when="to restore into that stack"),
         )
     return True
 
 
-def spec_of(manifest: Manifest, backups: StackBackups, shards: int, stack: str) -> dict[str, Any]:
-    """The spec of a new cluster with the data of a backup, and otherwise like the backup's source.
-
-    Raises InvalidInput when there can be no such cluster, CheckFailed when the data does not fit into it.
-    """
-    kept = {name: value for name, value in manifest.spec.items() if name not in (*LEFT_OUT, "objectives", "sentinel")}
+def spec_of(manifest: Manifest, backups: StackBackups, shards: int | None, stack: str) -> dict[str, Any]:
+    """As `empty_spec`, for a stack that starts with all data of a backup. Raises CheckFailed when that does not fit."""
     source = {"stack": manifest.stack, "backup": manifest.id, "repository": backups.settings.repository}
-    spec = Spec.model_validate({**kept, "topology": "cluster", "shards": shards, "restore_from": source})
-    if problems := check(spec, stack).problems:
-        reasons = tuple(str(problem) for problem in problems)
-        raise InvalidInput(f"backup {manifest.id} cannot be restored into a cluster of {shards} shards:", reasons)
+    spec = Spec.model_validate({**empty_spec(manifest.spec, shards, stack), "restore_from": source})
     capacity = Capacity(1, spec.memory.maxmemory, spec.replication.backlog if spec.replica_count else 0)
-    if problem := capacity.memory_problem(sum(map(manifest.data_memory_bytes, manifest.shards)) / shards):
+    if shards and (problem := capacity.memory_problem(sum(map(manifest.data_memory_bytes, manifest.shards)) / shards)):
         raise CheckFailed(f"each of {shards} shards {problem}; use more shards. Nothing was changed")
-    data: dict[str, Any] = spec.model_dump(mode="json", exclude_defaults=True)
-    return data
+    return spec.model_dump(mode="json", exclude_defaults=True)
+
+
+def empty_spec(stored: Mapping[str, Any], shards: int | None, stack: str) -> dict[str, Any]:
+    """The spec of a stack like the one with the `stored` spec, that shares nothing with it. `shards` makes it a cluster.
+
+    Raises InvalidInput when there can be no such stack.
+    """
+    fields = isolated(copied_spec(stored))
+    for name in ("data", "network", "objectives"):  # the new stack is no throwaway stack, and nobody has promised anything for it
+        fields.pop(name, None)
+    if shards is not None:
+        fields.pop("sentinel", None)
+        fields |= {"topology": "cluster", "shards": shards}
+    spec = Spec.model_validate(fields)
+    if problems := check(spec, stack).problems:
+        shape = f"a cluster of {plural(shards, 'shard')}" if shards else "a stack like the source"
+        raise InvalidInput(f"stack {stack} cannot be created as {shape}:", tuple(map(str, problems)))
+    return spec.model_dump(mode="json", exclude_defaults=True)
 
 
 def bring_up(stack: SpecStack, spec: Mapping[str, Any]) -> Path:
