@@ -300,6 +300,19 @@ new_damaged_folder() {
     mkdir -p "$folder" && echo "$folder"
 }
 
+# replace_data_file FILE COPY FOLDER: the first original stays in that folder. A kill leaves the old or the new file.
+replace_data_file() {
+    local file="$1" copy="$2" folder="$3"
+    local pinned="$PINNED/${file#"$DATA"/}"
+    if [ ! -e "$folder/${file##*/}" ]; then
+        ln "$file" "$folder/" || return 1
+    fi
+    if [ "$pinned" -ef "$file" ]; then # or the next start would take the new file for that of a full sync
+        ln -f "$copy" "$pinned" || return 1
+    fi
+    mv "$copy" "$file"
+}
+
 # A replica puts its damaged files aside, and copies everything from its primary when it starts again. They are kept, and nothing is
 # touched where they may be the only copy: that is for a person to decide.
 set_aside_damaged_files() {

@@ -6,8 +6,8 @@ CORRECTED=$DATA/corrected # "NAME ORIGINAL_INODE FINGERPRINT" for each increment
 CHUNK_BYTES=4194304
 DEFAULT_MAX_LAG=10
 
-# A shell cannot parse binary data, so this filter runs in a temporary server. It takes the declared min-replicas-max-lag and the
-# next chunk of an increment, and returns the corrected text as far as it can tell. An empty chunk ends the file.
+# This filter (filter_server.sh) takes the declared min-replicas-max-lag and the next chunk of an increment, and returns the
+# corrected text as far as it can tell. An empty chunk ends the file.
 # What is truncated or damaged stays as it is.
 # shellcheck disable=SC2016 # a Lua program
 CORRECT_CHUNK='
@@ -151,10 +151,6 @@ fingerprint() { stat -c %i:%s:%Y "$1" 2>/dev/null; }
 
 # Actions
 
-ask_filter() { "$client" -s "$RUN/filter.sock" -e --raw "$@"; }
-
-is_filter_ready() { ask_filter PING >/dev/null 2>&1; }
-
 # write_corrected_copy INCREMENT COPY: false unless the copy is whole.
 write_corrected_copy() {
     local increment="$1" copy="$2" size lag chunk=0
@@ -191,18 +187,10 @@ correct_increment() {
 
 # correct_increments INCREMENT…
 correct_increments() {
-    local filter increment status=0
-    "$(server_binary)" --port 0 --unixsocket "$RUN/filter.sock" --dir "$RUN" --save '' --loglevel warning >/dev/null &
-    filter=$!
-    await 30 is_filter_ready || status=1
+    local increment
     for increment; do
-        if [ "$status" -eq 0 ] && ! correct_increment "$increment"; then
-            status=1
-        fi
+        correct_increment "$increment" || return 1
     done
-    kill "$filter"
-    wait "$filter"
-    return "$status"
 }
 
 # Runs when the files are pinned and the role is settled. A node that cannot correct its log starts only to copy a primary.
@@ -213,7 +201,7 @@ correct_field_expiries() {
     fi
     increments=$(log_files "$DATA" '*.incr.aof')
     # shellcheck disable=SC2086 # one argument for each file
-    if [ -z "$increments" ] || ! needs_correction $increments || correct_increments $increments; then
+    if [ -z "$increments" ] || ! needs_correction $increments || with_filter correct_increments $increments; then
         return 0
     fi
     if [ -z "$(primary_to_copy)" ]; then

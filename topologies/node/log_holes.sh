@@ -109,19 +109,6 @@ write_without_hole() {
     sync "$copy"
 }
 
-# replace_log LOG COPY FOLDER: the first original stays in that folder. A kill leaves the old or the new file.
-replace_log() {
-    local log="$1" copy="$2" folder="$3"
-    local pinned="$PINNED/appendonlydir/${log##*/}"
-    if [ ! -e "$folder/${log##*/}" ]; then
-        ln "$log" "$folder/" || return 1
-    fi
-    if [ "$pinned" -ef "$log" ]; then # or the next start would take the new file for that of a full sync
-        ln -f "$copy" "$pinned" || return 1
-    fi
-    mv "$copy" "$log"
-}
-
 # Cuts the holes out of the log, one at a time. True if it has changed a file, so that the next start may succeed.
 close_log_holes() {
     local copy="$DATA/appendonlydir/temp-closed" log offset zeros folder='' has_closed=''
@@ -134,7 +121,7 @@ close_log_holes() {
             if [ -z "$folder" ]; then
                 folder=$(new_damaged_folder) || break
             fi
-            replace_log "$log" "$copy" "$folder" || break
+            replace_data_file "$log" "$copy" "$folder" || break
             say "${log##*/} had a hole of $zeros zeros at byte $offset, as after a full disk: it is cut out, and the original is in $folder"
             has_closed=yes
         done

@@ -11,7 +11,9 @@ shared=${config%/*}/$KIND
 starting_shell=$$ # see `die`
 trap 'exit 78' USR1
 . "$scripts/load.sh"
+. "$scripts/filter_server.sh"
 . "$scripts/field_expiry.sh"
+. "$scripts/empty_stream_nodes.sh"
 
 stopping=''       # `yes` after a signal, or after a crash of the server
 has_left_stack='' # `yes` if the node had left the stack when the signal came
@@ -123,7 +125,7 @@ after_crash() {
     record_crash "$status"
     [ "$status" -eq "$CANNOT_LOAD" ] || return 0
     restore_original_increments
-    if ! close_log_holes; then
+    if ! close_log_holes && ! cut_empty_stream_nodes; then
         set_aside_damaged_files
     fi
 }

@@ -77,6 +77,14 @@ def test_a_service_without_a_container_may_have_data(stack, shell):
     assert "wrote" in shell.toolkit(*compose), "the override leads to the stack already"
 
 
+def test_a_service_that_would_copy_the_former_volume_is_refused(stack, shell):
+    copier = f"  backup: {{{WEB}, volumes: ['data:/copied:ro']}}\n"
+    (shell.folder / "compose.yaml").write_text(f"{SERVICE}    volumes: ['data:/data']\n{copier}volumes: {{data: {{}}}}\n")
+    refusal = shell.toolkit("compose", "--stack", stack.name, "--switch", code=ExitCode.USAGE)
+    assert "the service backup mounts data" in refusal
+    assert not list(shell.folder.glob("compose.*.yaml"))
+
+
 def test_two_projects_from_the_same_files_would_share_the_override(stack, shell):
     first, second = shell.start(), shell.start()
     undecided = shell.toolkit("compose", "--stack", stack.name, code=ExitCode.USAGE)

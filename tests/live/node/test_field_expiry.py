@@ -104,7 +104,7 @@ def test_a_replica_that_restarts_twice_and_is_promoted_has_the_fields(start) -> 
 
 
 FILTERS = """
-set -e; scripts=/config/scripts NODE=test; . $scripts/common.sh; . $scripts/field_expiry.sh
+set -e; scripts=/config/scripts NODE=test; . $scripts/common.sh; . $scripts/filter_server.sh; . $scripts/field_expiry.sh
 RUN=/tmp/test DATA=/tmp/test CORRECTED=/tmp/test/corrected; mkdir -p $DATA/appendonlydir; cd $DATA
 cat /data/appendonlydir/*.incr.aof > original
 for name in whole chunks; do cp original $name; done
@@ -112,15 +112,15 @@ for name in whole chunks; do cp original $name; done
 { cat original; head -c 3000 /dev/zero; cat original; } > damaged
 needs_correction original
 declared_value() { echo "${LAG:-5}"; }
-correct_increments whole torn damaged
+with_filter correct_increments whole torn damaged
 cp whole twice
-correct_increments twice
-CHUNK_BYTES=97 correct_increments chunks
+with_filter correct_increments twice
+CHUNK_BYTES=97 with_filter correct_increments chunks
 [ "$(wc -c < whole)" -gt "$(wc -c < original)" ]
 cmp whole twice
 cmp whole chunks
 cp original longer
-LAG=70 correct_increments longer twice
+LAG=70 with_filter correct_increments longer twice
 cmp longer twice
 { cat whole; printf '*4\\r\\n$7\\r\\nhincrby\\r\\n$1\\r\\nk'; } | cmp - torn
 { cat whole; head -c 3000 /dev/zero; cat original; } | cmp - damaged

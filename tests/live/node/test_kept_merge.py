@@ -124,6 +124,27 @@ def test_a_key_that_only_the_lost_end_has_written_gets_its_kept_state_and_a_conf
     assert_silent(outages)
 
 
+@pytest.mark.full
+def test_a_replica_that_has_stalled_is_promoted_and_the_writes_that_it_lacks_come_back(create) -> None:
+    outages = create("cluster", persistence=AOF)
+    old = first_primary(outages)
+    (replica,) = (node.name for node in outages.inventory.data_nodes if node.shard == 1 and node.name != old)
+    orders = [f"{TAG}{key}" for key in ORDERS]
+    outages.stack.container(replica).pause()
+    more_than_a_socket_holds = ("SET", f"{TAG}large", "x" * LARGE_BYTES)
+    ask_all(outages, old, [more_than_a_socket_holds, *(("SET", key, "x") for key in orders)])
+    outages.stack.script("status").failed(10).says(replica)
+    outages.kill(old)
+    outages.stack.container(replica).unpause()
+
+    outages.await_node(replica, lambda node: node.reachable and node.replication.role == "primary")
+    outages.start(old)
+    settle(outages)
+    assert outages.ask(replica, "EXISTS", *orders) == 0
+    follow(Remedy.MERGE_KEPT, outages.stack.script("status").failed(10), outages.stack.env).ok()
+    assert outages.ask(replica, "EXISTS", *orders) == len(orders)
+
+
 def test_a_lost_flush_and_a_lost_function_wait_for_a_person(create) -> None:
     outages = create("sentinel", replicas=2, persistence=AOF)
     library = "#!lua name=shop\nredis.register_function('one', function() return 1 end)"

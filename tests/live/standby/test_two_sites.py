@@ -78,6 +78,22 @@ def test_a_planned_promotion_and_the_way_back_lose_nothing_and_copy_nothing(site
     assert sites.full_copies() == copies
 
 
+def test_a_standby_that_lacks_a_key_is_promoted_only_after_a_new_copy(sites):
+    ledger = fill(sites.source.access(), "{counted}", 100)
+    sites.wait_in_sync()
+    for command in (
+        ("CONFIG", "SET", "replica-read-only", "no"),
+        ("DEL", "{counted}:7"),
+        ("CONFIG", "SET", "replica-read-only", "yes"),
+    ):
+        assert ask(sites.standby.access(), "node-1", *command)
+    sites.standby.script("promote").failed(ExitCode.MISSED).says("lacks 1 key")
+    for stack in (sites.standby, sites.source):
+        sites.wait_in_sync()
+        promote(stack)
+        assert lost(stack.access(), ledger) == []
+
+
 @pytest.mark.release
 def test_the_drill_lose_site_meets_its_objectives(sites, tmp_path):
     result = run_drill(sites.source, "lose-site", tmp_path, "--no-up")

@@ -57,5 +57,5 @@ def test_the_original_returns_only_in_the_place_of_an_unchanged_copy(tmp_path, m
 
 @pytest.mark.parametrize(("primary", "said"), [("", "free up to 70 bytes"), ("10.0.0.12", "starts")])
 def test_a_log_that_cannot_be_corrected_is_loaded_only_to_copy_a_primary(tmp_path, primary, said):
-    stubs = f"needs_correction() {{ :; }}; correct_increments() {{ false; }}; primary_to_copy() {{ echo {primary}; }}"
+    stubs = f"needs_correction() {{ :; }}; with_filter() {{ false; }}; primary_to_copy() {{ echo {primary}; }}"
     assert said in run(tmp_path, f"{stubs}; correct_field_expiries; echo starts")

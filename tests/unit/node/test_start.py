@@ -14,7 +14,7 @@ PREPARES = (
 )
 OTHER_STEPS = (
     "write_sentinel_conf start_watcher stop_watcher note_modules hand_over rewrite_field_expiries review_pin_before_stop "
-    "pin_at_stop linger record_heartbeat record_crash close_log_holes set_aside_damaged_files run_job"
+    "pin_at_stop linger record_heartbeat record_crash close_log_holes cut_empty_stream_nodes set_aside_damaged_files run_job"
 )
 LOAD = f"""
 DATA=$PWD/data RUN=$PWD/run LAST_OFFSET=$PWD/data/last-offset PINNED=pinned WAITING=waiting
@@ -57,7 +57,14 @@ CASES = {
     "SHUTDOWN": ("", "exit", 0, f"{STARTS} record_heartbeat clean {ELECTS} 0", True),
     "a crash": (NO_HOLE, "exit", 137, f"{STARTS} {ELECTS} 137", True),
     "a hole in the log": ("", "exit", 1, f"{CANNOT_LOAD} close_log_holes", True),
-    "other damage": (NO_HOLE, "exit", 1, f"{CANNOT_LOAD} set_aside_damaged_files", True),
+    "an empty node in a stream": (NO_HOLE, "exit", 1, f"{CANNOT_LOAD} cut_empty_stream_nodes", True),
+    "other damage": (
+        f"{NO_HOLE}; cut_empty_stream_nodes() {{ false; }}",
+        "exit",
+        1,
+        f"{CANNOT_LOAD} set_aside_damaged_files",
+        True,
+    ),
     "a sentinel stops": (f"KIND=sentinel; {LEFT}", "stop", 0, f"{CHECKS} write_sentinel_conf", True),
     "a sentinel crashes": ("KIND=sentinel", "exit", 1, f"{CHECKS} write_sentinel_conf", True),
     "a sentinel has jobs": (
@@ -78,7 +85,9 @@ def test_the_steps_of_a_run(tmp_path, case):
     files = {
         "node.env": f"export ENDING={ending} STATUS={status}; : ${{KIND:=data}}",
         "load.sh": LOAD + definitions,
+        "filter_server.sh": "",
         "field_expiry.sh": "",
+        "empty_stream_nodes.sh": "",
         "server": SERVER,
         "data/dump.rdb": "data",
     }
