@@ -10,6 +10,9 @@ from rich.table import Table
 from rich.text import Text
 
 from topologies.commands._escapes import printable
+from topologies.commands._whole_words import as_records, fitted
+
+WIDTH_WITHOUT_TERMINAL = 120
 
 
 def new_table(*columns: str, numbers: Collection[str] = (), unwrapped: Collection[str] = (), ruled: bool = True) -> Table:
@@ -21,17 +24,27 @@ def new_table(*columns: str, numbers: Collection[str] = (), unwrapped: Collectio
 
 
 class PlainConsole(Console):
-    """A console that shows control characters as escapes, folds long words in tables, and leaves a broken pipe to `exit_code`."""
+    """Shows control characters as escapes, keeps the words of tables whole, and leaves a broken pipe to `exit_code`."""
 
     def render_str(self, text: str, **options: Any) -> Text:
         return super().render_str(printable(text), **options)
 
     def render(self, renderable: RenderableType, options: ConsoleOptions | None = None) -> Iterable[Segment]:
-        for column in renderable.columns if isinstance(renderable, Table) else ():
-            if not column.no_wrap:
-                column.overflow = "fold"
+        if isinstance(renderable, Table):
+            renderable = self._readable(renderable, options or self.options)
         for segment in super().render(renderable, options):  # a `Text` does not pass through `render_str`
             yield segment if segment.control else segment._replace(text=printable(segment.text))
+
+    def _readable(self, table: Table, options: ConsoleOptions) -> Table:
+        """A word is folded only if no layout has room for it. A pipe always gets the columns."""
+        shown = fitted(self, options, table)
+        if shown is None:
+            is_narrow = options.max_width < WIDTH_WITHOUT_TERMINAL
+            shown = as_records(table) if is_narrow and table.show_header else table
+        for column in shown.columns:
+            if not column.no_wrap:
+                column.overflow = "fold"
+        return shown
 
     def on_broken_pipe(self) -> None:
         raise BrokenPipeError

@@ -8,7 +8,7 @@ from rich.console import Console, ConsoleOptions, JustifyMethod
 from rich.table import Table
 from rich.text import Text
 
-from topologies.commands._output import WIDTH_WITHOUT_TERMINAL
+from topologies.commands._console import WIDTH_WITHOUT_TERMINAL
 
 WRAPPED_WIDTH = len("10923-16383")
 COLUMN_GAP = 3

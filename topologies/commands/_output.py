@@ -10,9 +10,8 @@ from typing import Any
 lazy from rich.console import Console
 
 from topologies.commands._escapes import escaped
-lazy from topologies.commands._console import PlainConsole
+lazy from topologies.commands._console import WIDTH_WITHOUT_TERMINAL, PlainConsole
 
-WIDTH_WITHOUT_TERMINAL = 120
 _ASCII = {"…": "...", "─": "-", "▶": ">", "·": "*", "●": "*", "○": "o", "◇": "+", "├": "+", "└": "+", "×": "x", "±": "+-"}
 _ASCII_FALLBACK = "topologies.ascii"
 

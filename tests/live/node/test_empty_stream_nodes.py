@@ -25,7 +25,7 @@ STREAMS = {
 
 
 def write_streams(client) -> None:
-    generator = random.Random(1)
+    generator = random.Random(1)  # noqa: S311
     for name, (nodes, empty, length) in STREAMS.items():
         for number in range(1, nodes * NODE_ENTRIES + 1):
             value = generator.randbytes(length).decode("latin-1") if length else "x" * 500

@@ -17,6 +17,18 @@ from topologies.paths import PROJECT_FOLDER
 ONLY_IN_A_CHECKOUT = {"matrix"}
 
 
+WITHOUT_A_STACK = ("init", "check", "doctor", "manual", "ls", "pulumi", "run", "demo")
+DRILL_WITHOUT_A_STACK = ("list", "workloads", "schema", "against", "show")
+
+
+@pytest.mark.parametrize("name", [name for name in COMMANDS if name not in WITHOUT_A_STACK])
+def test_each_command_that_works_on_a_stack_takes_its_name(name):
+    command = load(name)
+    for part, leaf in getattr(command, "commands", {name: command}).items():
+        if name != "drill" or part not in DRILL_WITHOUT_A_STACK:
+            assert any("--stack" in parameter.opts for parameter in leaf.params), part
+
+
 def test_the_overview_has_every_script() -> None:
     scripts = {path.stem.replace("_", "-") for path in (PROJECT_FOLDER / "scripts").glob("*.py")}
     assert set(COMMANDS) >= scripts - ONLY_IN_A_CHECKOUT

@@ -11,6 +11,7 @@ from rich.text import Text
 
 from topologies.backup.job.protocol import BackupSummary
 from topologies.commands import backup
+from topologies.commands._console import new_table
 from topologies.commands._output import make_console
 from topologies.paths import PROJECT_FOLDER
 
@@ -74,6 +75,21 @@ def test_a_narrow_table_cuts_nothing_off(monkeypatch, capsys):
     monkeypatch.setenv("COLUMNS", "20")
     make_console().print(table_of("0123456789" * 4))
     assert "".join(filter(str.isdigit, capsys.readouterr().out)) == "0123456789" * 4
+
+
+@pytest.mark.parametrize("columns", range(30, 120, 7))
+def test_no_word_of_a_table_is_broken_while_a_line_has_room_for_it(monkeypatch, capsys, columns):
+    row = ("session:*", "string", "2026-12-27T05:30:32Z", "1,234,567", "a sentence that is much longer than all the other cells")
+    table = new_table("keys", "type", "began", "count", "advice", numbers=("count",))
+    table.add_row(*row)
+    monkeypatch.setenv("COLUMNS", str(columns))
+    make_console().print(table)
+    printed = capsys.readouterr().out
+    assert set(" ".join(row).split()) <= set(printed.split())
+    assert max(map(len, printed.splitlines())) <= columns
+    assert ("keys" in printed.splitlines()[1] and "advice" in printed.splitlines()[1]) == (columns >= 72), (
+        "columns where they fit"
+    )
 
 
 def test_the_name_of_a_backup_can_be_copied_from_a_terminal_of_80_columns(monkeypatch, capsys):
