@@ -59,8 +59,10 @@ def read_from(container: Container, path: str, folder: str = DATA) -> str | None
     """A text file of a container, which need not run; None if it does not exist. Raises Unreachable.
 
     Docker finds the file, measures it and reads it in three steps. If the file is removed or gets shorter between them, the
-    archive is empty or breaks off, and is fetched again. A file that gets longer in that instant is cut at its former size.
+    archive is empty or breaks off, and is fetched again. A file that gets longer in that instant is cut at its former size, so
+    a text that ends within a line counts only when it has been read twice.
     """
+    earlier = None
     for _ in range(READS):
         try:
             chunks, _stat = container.get_archive(f"{folder}/{path}")
@@ -68,7 +70,12 @@ def read_from(container: Container, path: str, folder: str = DATA) -> str | None
             return None
         with suppress(KeyError, tarfile.ReadError), tarfile.open(fileobj=io.BytesIO(b"".join(chunks))) as archive:
             member = archive.extractfile(path.rpartition("/")[2])
-            return member.read().decode() if member else None
+            if member is None:
+                return None
+            content = member.read()
+            if content.endswith(b"\n") or content == earlier:
+                return content.decode()
+            earlier = content
     raise Unreachable(f"{folder}/{path} of {container.name} changed each time that Docker read it; run the command again")
 
 

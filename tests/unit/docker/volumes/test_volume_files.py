@@ -92,3 +92,9 @@ def test_a_file_that_changes_while_docker_reads_it_is_read_again(torn):
     assert read_from(container(([torn], None), NotFound("no such file")), "identity") is None
     with pytest.raises(Unreachable, match="run the command again"):
         read_from(container(*[([torn], None)] * READS), "identity")
+
+
+@pytest.mark.parametrize("texts", [("stack=sh", "stack=shop\n"), ("no newline", "no newline"), ("", "")])
+def test_a_file_that_ends_within_a_line_may_have_been_cut_and_is_read_again(texts):
+    container = Mock(get_archive=Mock(side_effect=[([archive_of("identity", text)], None) for text in texts]))
+    assert read_from(container, "identity") == texts[-1]
