@@ -36,7 +36,7 @@ class Findings:
     """What a merge has done, or would do. In a dry run the keys to add are `missing`; else those that were not found afterwards.
 
     `conflicts` stay as the stack has them, and it lacks those in `missing_conflicts`. `lost_commands` have no keys, and were not
-    merged. `definitions` are the commands for what Search lacked. `unknown` says why no key can be told to be lost.
+    merged. `definitions` are the commands for what Search lacked. `unknown` says why the lost keys cannot be found.
     """
 
     identical: int = 0

@@ -1,6 +1,6 @@
 """The certificate by which the nodes of a cluster without `tls` know each other on the cluster bus.
 
-The bus has no login, and obeys whoever reaches it. So the nodes share one self-signed certificate, which serves as its password.
+The bus has no login, and obeys any peer. So the nodes share one self-signed certificate, which serves as its password.
 No application ever sees it. It is valid whatever the clock says, because a cluster that nobody updates must not fall apart.
 """
 

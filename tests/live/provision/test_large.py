@@ -79,7 +79,7 @@ def test_a_cluster_on_three_hosts_keeps_its_data_through_a_failover_and_fewer_sh
     small = {"memory": {"maxmemory": "16mb"}, "replication": {"backlog": "1mb", "replica_buffer": "8mb"}}
     spec = {"topology": "cluster", "shards": nodes // 2, "replicas": 1, "tls": "required", "hosts": HOSTS, **small}
     spec["objectives"] = {"others_unavailable": 2}  # seconds: all hosts and the clients share the processors of one machine
-    # What `plan` recommends for one machine. With the default of 5 s, 96 nodes overloaded two slow processors.
+    # The default for so many nodes on one host, because these hosts share one machine.
     spec["cluster"] = {"node_timeout_seconds": max(5, ceil(handshake_seconds(nodes)))}
     with stack_on(machines, "wide", tmp_path, pytestconfig, spec) as stack:
         stack.script("hosts", "join").ok()
@@ -108,7 +108,6 @@ class TestLargestWithTls:
     @staticmethod
     def largest(pytestconfig: pytest.Config, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
         spec = {**SPEC, "shards": MAX_SHARDS, "replicas": 0, "tls": "required", "backup": {"pause_milliseconds": 5000}}
-        spec["cluster"] = {"node_timeout_seconds": ceil(handshake_seconds(MAX_SHARDS))}  # as `plan` recommends
         with throw_away_stack("largest", spec, tmp_path_factory.mktemp("largest"), pytestconfig) as made:
             made.script("up").ok()
             yield made

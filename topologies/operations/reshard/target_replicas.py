@@ -1,7 +1,7 @@
 """Keeps a replica that lacks moved keys from taking the place of their target.
 
 A source deletes keys as soon as the target has them, however old they are. So a move starts only while the target's replicas are
-in sync, and ends only when they have caught up. A replica that stalls in between cannot be told anything any more. Hence all of
+in sync, and ends only when they have caught up. A replica that stalls in between takes no more commands. Hence all of
 them are barred from elections beforehand. When a target fails, the mover lifts the bar of each replica that lacks no moved key.
 """
 
