@@ -27,10 +27,8 @@ from topologies.errors import ExitCode, ToolkitError
 from topologies.paths import state_folder
 from topologies.remedies import Advice, Message, as_message
 from topologies.stack.find_project import ProjectOptions, find_project
-from topologies.stack.program_project import ProgramProject
 from topologies.stack.program_state import SAVE
-from topologies.stack.spec_project import SpecProject
-from topologies.stack.stack import Stack
+from topologies.stack.stack import Project, Stack
 lazy from topologies.commands._chosen_stack import chosen_stack
 lazy from topologies.docker.engine.docker_context import use_docker_context
 
@@ -47,7 +45,7 @@ def project_options(context: typer.Context) -> ProjectOptions:
     return ProjectOptions(**{name: context.meta.get(name) for name in PROJECT_OPTIONS})
 
 
-def project_of(context: typer.Context, stack: str | None) -> SpecProject | ProgramProject:
+def project_of(context: typer.Context, stack: str | None) -> Project:
     """Find the project that holds `stack`, using this command's options."""
     return find_project(stack, project_options(context))
 

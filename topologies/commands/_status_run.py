@@ -31,8 +31,6 @@ lazy from topologies.servers.node_connections import Fleet
 lazy from topologies.spec.engine_versions import version_notes
 lazy from topologies.spec.host_names import LOCAL_HOST
 lazy from topologies.stack.inventory import Access, Inventory
-lazy from topologies.stack.pending_edits import edit_notes
-lazy from topologies.stack.spec_project import SpecStack
 lazy from topologies.stack.stack import Stack
 
 
@@ -49,7 +47,7 @@ def show_status(stack: Stack, as_json: bool, watch: bool, interval: float) -> Ex
         exposure = pool.submit(_exposure, inventory)
         gathering = pool.submit(gather_all_facts, fleet, access, observation)
         # These two need only CPU time, so they fill the wait for Docker.
-        edits = edit_notes(stack)
+        edits = stack.edit_notes()
         facts = gathering.result()
         judged = diagnose(replace(facts, notes=(*facts.notes, *returned.result(), *exposure.result())))
         if judged.causes:
@@ -69,9 +67,10 @@ def show_status(stack: Stack, as_json: bool, watch: bool, interval: float) -> Ex
 def _hints(stack: Stack, fleet: Fleet, inventory: Inventory) -> tuple[str, ...]:
     """A program's stack gets none about rotations, because asking Pulumi is too slow."""
     now = datetime.now(UTC)
+    rotations = stack.known_rotations()
     return (
         *(use.describe(now) for use in old_password_use(fleet, inventory)),
-        *(describe(stack.rotations(), inventory, now) if isinstance(stack, SpecStack) else ()),
+        *(describe(rotations, inventory, now) if rotations is not None else ()),
         *version_notes(inventory.engine.name, inventory.engine.version),
         *filter(None, [authority_warning(inventory, now)]),
     )

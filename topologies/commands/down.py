@@ -4,16 +4,14 @@ from typing import Annotated
 
 import typer
 
-from topologies.commands._chosen_stack import find_stack, note
+from topologies.commands._chosen_stack import chosen_deployment
 from topologies.commands._command import NameOption, new_app, project_of, project_options
 from topologies.commands._log import take_verbose
 from topologies.commands._spec_file import PASSES_OPTIONS_TO_PULUMI, deployed_from, spec_argument
-from topologies.docker.engine.engine_affinity import on_its_engine
-from topologies.provision.lifecycle.confirmation import require_meant
-from topologies.provision.lifecycle.take_down import Data, take_down, take_down_program
+from topologies.provision.lifecycle.deployment import Deployment
+from topologies.provision.lifecycle.spec_deployment import SpecDeployment
+from topologies.provision.lifecycle.take_down import Data, take_down
 from topologies.stack.find_project import project_for_files
-from topologies.stack.intended_stack import note_about
-from topologies.stack.program_project import ProgramProject
 
 app = new_app()
 
@@ -29,13 +27,9 @@ def main(
     """Take a stack down; FILE names it by its spec. -v shows Pulumi's own output; other options go to `pulumi destroy`."""
     file, options = spec_argument(take_verbose(context.args))
     options += ["--yes"] if yes else []
-    project = project_for_files(project_options(context)) if file else project_of(context, stack)
-    if isinstance(project, ProgramProject):
-        return take_down_program(project, data, options, stack, dry_run)
+    deployment: Deployment
     if file:
-        target = on_its_engine(deployed_from(project, file, stack))
+        deployment = SpecDeployment(deployed_from(project_for_files(project_options(context)), file, stack))
     else:
-        target = find_stack(project, stack)
-        require_meant(target)
-        note(note_about(target))
-    return take_down(target, data, options, dry_run)
+        deployment = chosen_deployment(project_of(context, stack), stack, may_lose_data=True)
+    return take_down(deployment, data, options, dry_run)

@@ -24,7 +24,6 @@ lazy from topologies.health.observing.observation import observe_fleet
 lazy from topologies.provision.lifecycle.unknown_objects import find_unknown
 lazy from topologies.servers.node_connections import Fleet
 lazy from topologies.stack.inventory import Inventory
-lazy from topologies.stack.program_project import SavedStack
 lazy from topologies.stack.stack import Stack
 
 
@@ -51,9 +50,9 @@ def table(found: list[Row]) -> Table:
 
 def _unknown_containers(stack: Stack, inventory: Inventory) -> Iterator[Drift]:
     """The containers that Pulumi's state lacks. Saved outputs have no state to compare with."""
-    if isinstance(stack, SavedStack):
+    if not stack.has_state:
         return
-    unknown = find_unknown(answering_engines(inventory.declared.hosts), stack, inventory.owner)
+    unknown = find_unknown(answering_engines(inventory.declared.hosts), stack)
     for found in (*unknown.importable, *unknown.running_leftovers):
         yield Drift(found.name.removeprefix(f"redis-{stack}-"), "container", "in Pulumi's state", "created outside Pulumi")
 

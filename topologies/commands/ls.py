@@ -24,7 +24,6 @@ lazy from topologies.stack.find_project import find_project, project_for_files
 lazy from topologies.stack.other_state import SHARING
 lazy from topologies.stack.program_project import noted_programs
 lazy from topologies.stack.pulumi_cli.failures import NoStack
-lazy from topologies.stack.spec_project import SpecStack
 lazy from topologies.stack.stack import Stack
 
 NOT_UP = "not up"
@@ -145,7 +144,7 @@ def row_of(stack: Stack) -> Row:
     """Check one stack. An error gives the state unknown, so that the other stacks are still listed."""
     row = Row(stack.name, "")
     try:
-        row = replace(row, source=_source(stack))
+        row = replace(row, source=str(stack.source) if stack.is_declared else "")
         if "inventory" not in stack.outputs():
             return row
         access = stack.access()
@@ -157,12 +156,6 @@ def row_of(stack: Stack) -> Row:
     except (ToolkitError, DockerException) as error:
         return replace(row, state=StackState.UNKNOWN, verdict=f"unknown: {error!s}")
     return replace(row, state=verdict.state, verdict=verdict.line)
-
-
-def _source(stack: Stack) -> str:
-    if not isinstance(stack, SpecStack):
-        return str(stack.project.folder)
-    return str(stack.spec_file()) if stack.is_declared else ""
 
 
 def table(rows: list[Row]) -> Table:

@@ -52,7 +52,6 @@ lazy from topologies.operations.saving import save_copied_keys
 lazy from topologies.provision.lifecycle.confirmation import confirm_replacing
 lazy from topologies.spec.engine_versions import release
 lazy from topologies.spec.fields.stack import Spec, TopologyName
-lazy from topologies.stack.spec_project import SpecStack
 lazy from topologies.util.progress import Report
 
 STACK = "stack:"
@@ -114,7 +113,7 @@ def plan(
     console = make_console(stderr=True)
     console.print(describe_source(found, facts))
     target = stack_of(context, stack) if stack else None
-    if target and (not isinstance(target, SpecStack) or target.is_declared):
+    if target and target.is_declared:
         spec = with_present_version(target)
         notes = (*unfit(facts, spec), *stack_problems(found, target), *password_notes(spec.as_data(), found.login))
         if keep_password:
@@ -125,8 +124,8 @@ def plan(
         if keep_password:
             fitting = with_source_password(fitting, found.login, password_file)
         spec, notes = Spec.model_validate(fitting.data), (*fitting.notes, *password_notes(fitting.data, found.login))
-        if isinstance(target, SpecStack):
-            path = Path(os.path.relpath(target.spec_file()))
+        if target:
+            path = Path(os.path.relpath(target.source))
             path.write_text(fitting.text, encoding="utf-8")
             console.print(f"wrote {path}:")
         sys.stdout.write(fitting.text)

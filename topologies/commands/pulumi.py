@@ -7,9 +7,7 @@ import typer
 
 from topologies.commands._command import new_app
 lazy from topologies.docker.engine.engine_affinity import on_its_engine
-lazy from topologies.spec.stack_name import STACK_NAME
 lazy from topologies.stack.find_project import find_project
-lazy from topologies.stack.program_project import ProgramProject
 
 app = new_app()
 
@@ -18,10 +16,8 @@ app = new_app()
 def main(context: typer.Context) -> int:
     """Run `pulumi ARGUMENTS` in the project that other commands use here, with its backend and passphrase."""
     project = find_project(name := named_stack(context.args))
-    if isinstance(project, ProgramProject):
-        return project.home.workspace.run_in_terminal(context.args)
-    if name and STACK_NAME.fullmatch(name):
-        on_its_engine(project.stack(name))
+    if name and (stack := project.namesake_of(name)):
+        on_its_engine(stack)
     return project.workspace.run_in_terminal(context.args)
 
 

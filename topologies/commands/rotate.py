@@ -30,7 +30,6 @@ lazy from topologies.operations.rotation.rotate_secrets import (
 )
 lazy from topologies.security.ca_folder import CA_KEY, ca_folder
 lazy from topologies.stack.inventory import Access
-lazy from topologies.stack.pending_edits import take_over_settings
 lazy from topologies.stack.stack import Stack
 
 
@@ -59,7 +58,7 @@ def main(
     if user and what != "passwords":
         raise UsageError("--user goes with `passwords` only")
     access = current_access(stack)
-    take_over_settings(stack)
+    stack.take_over_settings()
     if what is None:
         has_acted = _rotate_what_is_due(stack, access, grace)
     else:

@@ -5,7 +5,6 @@ Exit code 0 when all is as declared, 10 when the stack is degraded or down, 20 w
 
 import importlib
 import sys
-from contextlib import nullcontext
 from typing import Annotated
 
 import typer
@@ -13,7 +12,6 @@ import typer
 from topologies.commands._command import JsonOption, StackOption
 from topologies.errors import ExitCode
 lazy from topologies.commands._status_run import show_status
-lazy from topologies.stack.spec_project import SpecStack
 
 
 def main(
@@ -23,7 +21,7 @@ def main(
     interval: Annotated[float, typer.Option(min=0.2, max=3600, help="Seconds between two refreshes with --watch.")] = 2.0,
 ) -> ExitCode:
     """Show role, shard, slots, lag, memory, keys, persistence and health of every node, and a verdict."""
-    with stack.home.deriving_key() if isinstance(stack, SpecStack) else nullcontext():
+    with stack.deriving_key():
         _import_redis_without_telemetry()
     return show_status(stack, as_json, watch, interval)
 

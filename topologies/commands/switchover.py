@@ -16,7 +16,6 @@ lazy from topologies.provision.lifecycle.publishing import publish_primary
 lazy from topologies.servers.node_connections import endpoint
 lazy from topologies.stack.inventory import Access
 lazy from topologies.stack.lock import SWITCHOVER
-lazy from topologies.stack.program_project import SavedStack
 lazy from topologies.stack.stack import Stack
 
 
@@ -64,7 +63,7 @@ def publish(stack: Stack, access: Access, name: str, report: Callable[[str], Non
     node = inventory.node(name)
     again = Remedy.SWITCHOVER(inventory.stack, "--to", name).command()
     report(f"applications reach the primary at {':'.join(map(str, endpoint(node)))} on the host, {node.address} in the network")
-    if isinstance(stack, SavedStack):
+    if not stack.has_state:
         report(f"saved outputs cannot publish that: run `{again}` in the stack's project, or its next `up` hands the role back")
         return True
     try:

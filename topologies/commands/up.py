@@ -5,23 +5,18 @@ from typing import Annotated
 
 import typer
 
-from topologies.commands._chosen_stack import find_stack, note
+from topologies.commands._chosen_stack import chosen_deployment
 from topologies.commands._command import NameOption, new_app, project_of, project_options
 from topologies.commands._log import take_verbose
 from topologies.commands._spec_file import PASSES_OPTIONS_TO_PULUMI, overrides_of, refuse_secrets, spec_argument, stack_of_file
-from topologies.docker.engine.engine_affinity import on_its_engine
 from topologies.docker.engine.late_start import wait_for_engine_service
 from topologies.errors import UsageError
 from topologies.provision.lifecycle.bring_up import bring_up
-from topologies.provision.lifecycle.bring_up_program import bring_up_program
-from topologies.provision.lifecycle.confirmation import require_meant
-from topologies.provision.lifecycle.preview import preview, preview_program
-from topologies.provision.lifecycle.renamed_spec import confirm_second_stack
+from topologies.provision.lifecycle.deployment import Deployment
+from topologies.provision.lifecycle.preview import preview
+from topologies.provision.lifecycle.spec_deployment import SpecDeployment
 from topologies.remedies import Blank, Remedy
-from topologies.stack import consent
 from topologies.stack.find_project import project_for_files
-from topologies.stack.intended_stack import note_about
-from topologies.stack.program_project import ProgramProject
 from topologies.stack.stack_config import SPEC_KEY
 
 app = new_app()
@@ -54,23 +49,12 @@ def main(
     file, options = spec_argument(take_verbose(context.args))
     options += ["--yes"] if yes and not dry_run else []
     wait_for_engine_service()
-    project = project_for_files(project_options(context)) if file else project_of(context, stack)
-    if isinstance(project, ProgramProject):
-        if dry_run:
-            return preview_program(project, options, stack, changes, accept_loss)
-        return bring_up_program(project, options, stack, changes, accept_loss)
-    if SPEC_KEY in changes and not file:
-        raise UsageError("name another spec as an argument", Remedy.UP(None, Blank("FILE"), "--stack", Blank("NAME")))
+    deployment: Deployment
     if file:
-        target = on_its_engine(stack_of_file(project, file, stack))
+        target = stack_of_file(project_for_files(project_options(context)), file, stack)
+        deployment = SpecDeployment(target, Path(file).resolve(), may_switch_file=stack is not None)
+    elif SPEC_KEY in changes:
+        raise UsageError("name another spec as an argument", Remedy.UP(None, Blank("FILE"), "--stack", Blank("NAME")))
     else:
-        target = find_stack(project, stack)
-        if accept_loss:
-            require_meant(target)
-        note(note_about(target))
-    confirm_second_stack(target, Path(file) if file else target.spec_file(), yes or dry_run)
-    if accept_loss:
-        target.home.variables[consent.VARIABLE] = target.name
-    return (preview if dry_run else bring_up)(
-        target, options, changes, Path(file).resolve() if file else None, may_switch_file=stack is not None
-    )
+        deployment = chosen_deployment(project_of(context, stack), stack, options, may_lose_data=accept_loss)
+    return (preview if dry_run else bring_up)(deployment, options, changes, accept_loss)

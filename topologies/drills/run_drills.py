@@ -13,7 +13,6 @@ from topologies.drills.steady_state import STEADY_SECONDS
 from topologies.drills.twin import twin_of
 from topologies.errors import ExitCode, InvalidInput, ToolkitError, UsageError
 from topologies.stack.inventory import Access
-from topologies.stack.program_project import SavedStack
 from topologies.stack.stack import DeployedAccess
 from topologies.util.progress import Report
 
@@ -118,7 +117,7 @@ def _current(access: Access) -> Access:
 @contextlib.contextmanager
 def _stack_for(access: Access, request: DrillRequest, report_progress: Report) -> Iterator[tuple[Access, DrillRequest]]:
     """The user's stack; or a twin of it for a drill that needs test disks."""
-    if isinstance(access, DeployedAccess) and isinstance(access.origin, SavedStack):
+    if isinstance(access, DeployedAccess) and not access.origin.has_state:
         if request.drill.traits.needs_pulumi:
             raise UsageError(f"{request.drill.name} needs the stack's Pulumi program; use --project in place of --outputs")
         request = replace(request, check_roles=False)

@@ -11,18 +11,15 @@ from contextlib import suppress
 from pathlib import Path
 
 from topologies.errors import InvalidInput
-from topologies.stack.spec_project import SpecStack
-from topologies.stack.stack import Stack
 from topologies.util.user_files import read_user_text
+lazy from topologies.stack.spec_project import SpecStack
 
 SUFFIXES = (".yaml", ".yml")
 SPEC_FIELD = re.compile(r"""^(?:\{\s*)?["']?(?:topology["']?\s*:|extends["']?\s*:.*\.ya?ml\b)""", re.MULTILINE)
 
 
-def doubt_about(stack: Stack) -> str | None:
+def doubt_about(stack: SpecStack) -> str | None:
     """Why the current folder points to another stack than this one; None if it does not."""
-    if not (isinstance(stack, SpecStack) and stack.project.is_built_in):
-        return None
     own, here = stack.spec_file(), Path.cwd()
     # A CI job may name a stack that was deployed from a checkout which is gone.
     if not (stack.is_implied or os.path.exists(own)):  # noqa: PTH110 - Path.exists raises in a private folder
@@ -34,11 +31,11 @@ def doubt_about(stack: Stack) -> str | None:
     return f"stack {stack} belongs to the spec {own}, not to {other}"
 
 
-def note_about(stack: Stack) -> str | None:
+def note_about(stack: SpecStack) -> str | None:
     """What every command says about a stack that it may have chosen wrongly."""
     if doubt := doubt_about(stack):
         return doubt
-    if not (isinstance(stack, SpecStack) and stack.project.is_built_in and stack.is_implied):
+    if not stack.is_implied:
         return None
     folder, here = stack.spec_file().parent, Path.cwd()
     is_near = folder.is_relative_to(here) or here.is_relative_to(folder)

@@ -8,13 +8,9 @@ from functools import cache
 from typing import Any
 
 from topologies.errors import InvalidInput
-from topologies.remedies import Blank, Remedy
-from topologies.stack import deployed_settings
 from topologies.stack.absent_hosts import excluded
-from topologies.stack.deployed_spec import PENDING, VARIABLE, deployed_spec, describe_edits, edited_fields
+from topologies.stack.deployed_spec import PENDING, VARIABLE, deployed_spec, describe_edits
 from topologies.stack.program_state import COMPONENT_TYPE
-from topologies.stack.pulumi_cli.pulumi_stack import UPDATE_SECONDS
-from topologies.stack.spec_project import SpecStack
 from topologies.stack.stack import Stack
 from topologies.stack.state_resources import State, own_resources, prerequisites, resources_in
 
@@ -22,8 +18,8 @@ from topologies.stack.state_resources import State, own_resources, prerequisites
 @contextmanager
 def as_deployed(stack: Stack, changes: Mapping[str, str] | None = None) -> Iterator[None]:
     """Updates in this block deploy the deployed spec with `changes`, and `stack.spec()` returns that."""
-    take_over_settings(stack)
-    for note in edit_notes(stack, changes):
+    stack.take_over_settings()
+    for note in stack.edit_notes(changes):
         _mention(note)
     stack.pinned_spec = deployed_spec(stack.home.export(), stack.name, changes)
     stack.home.variables[VARIABLE] = json.dumps({stack.name: dict(changes or {})})
@@ -34,37 +30,14 @@ def as_deployed(stack: Stack, changes: Mapping[str, str] | None = None) -> Itera
         del stack.home.variables[VARIABLE]
 
 
-def take_over_settings(stack: Stack) -> None:
-    """Copy the deployed settings into this clone: another clone may have begun a rotation or drained a host."""
-    if isinstance(stack, SpecStack):
-        deployed_settings.take_over(stack.config, stack.home)
-
-
-def edit_notes(stack: Stack, changes: Mapping[str, str] | None = None) -> tuple[str, ...]:
-    """Notes about pending edits of a spec file. A program's edits show only in a preview: see `program_options`."""
-    if not isinstance(stack, SpecStack) or not (deployed := deployed_spec(stack.home.export(), stack.name, changes)):
-        return ()
-    if not (file := stack.spec_file()).exists():
-        up = Remedy.UP(stack, Blank("FILE"))
-        return (f"the spec {file} is gone; if it has moved, run `{up.command()}` with its new path",)
-    # Without its encrypted settings, a section would look edited or incomplete.
-    secret = {path.partition(".")[0] for path in stack.config.encrypted_settings()}
-    try:
-        declared = stack.declared_spec()
-    except InvalidInput:
-        return () if secret else (f"{PENDING}, and {file} is not valid; `{Remedy.UP(stack).command()}` says why",)
-    fields = [path for path in edited_fields(deployed, declared) if path.partition(".")[0] not in secret]
-    return (describe_edits(stack.name, fields),) if fields else ()
-
-
 def program_options(stack: Stack, options: Sequence[str] = ()) -> list[str]:
     """Within `as_deployed`: the options of `pulumi up` that leave out the other edits of a user's program.
 
     `options` are the update's other options. Raises InvalidInput when the program no longer declares the stack.
     """
-    if isinstance(stack, SpecStack):
+    preview = stack.preview_of_others(options)
+    if not preview:
         return []
-    preview = json.loads(stack.home.run("preview", "--json", *options, seconds=UPDATE_SECONDS))
     for diagnostic in preview.get("diagnostics") or ():
         if (message := diagnostic.get("message", "").removeprefix("warning: ")).startswith(PENDING):
             _mention(message.strip())

@@ -2,8 +2,8 @@
 
 import json
 import os
-from collections.abc import Mapping
-from contextlib import suppress
+from collections.abc import Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext, suppress
 from functools import cached_property
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -69,6 +69,17 @@ class ProgramProject(Project):
     def variables(self) -> Mapping[str, str]:
         return {FOLDER_VARIABLE: str(self.folder), PULUMI_STACK_VARIABLE: self.home.name or ""}
 
+    @property
+    def workspace(self) -> Workspace:
+        return self.home.workspace
+
+    def namesake_of(self, _pulumi_stack: str, /) -> None:
+        return None
+
+    def new_spec_file(self, name: str) -> None:
+        if not any(name in (stack.name, stack.outputs().get("component")) for stack in self.stacks()):
+            raise UsageError("your Pulumi program makes its stacks itself; declare the new one there, with restore_from")
+
     def outputs(self) -> dict[str, dict[str, Any]]:
         """The outputs of each stack that is up, by its full name."""
         return stacks_in_state(self.home.state)
@@ -82,18 +93,27 @@ class ProgramProject(Project):
         return [self.by_full_name(name) for name in sorted(self.outputs())]
 
     def declared(self, name: str | None) -> tuple[str, Spec]:
-        """Get the spec from a preview. The rest of the preview may fail, as it does until new Docker hosts have joined."""
+        specs = self.declared_specs()
+        name = choose(name, {stack: {} for stack in specs})
+        return name, specs[name]
+
+    def declared_specs(self, variables: Mapping[str, str] | None = None) -> dict[str, Spec]:
+        """Get all specs from a preview. The rest of the preview may fail, as it does until new Docker hosts have joined."""
         with TemporaryDirectory() as folder:
-            self.home.variables[SPECS_VARIABLE] = folder
+            asked = PulumiStack(self.home.name, self.workspace)
+            asked.variables = {**self.home.variables, **(variables or {}), SPECS_VARIABLE: folder}
             try:
-                self.home.run("preview", "--json", seconds=UPDATE_SECONDS)
+                asked.run("preview", "--json", seconds=UPDATE_SECONDS)
             except ToolkitError:
                 if not any(Path(folder).iterdir()):
                     raise
-            finally:
-                del self.home.variables[SPECS_VARIABLE]
-            specs = {file.name: json.loads(file.read_text()) for file in Path(folder).iterdir()}
-        return (name := choose(name, specs)), Spec.model_validate(specs[name])
+            return {file.name: Spec.model_validate(json.loads(file.read_text())) for file in Path(folder).iterdir()}
+
+    def with_owner(self, name: str, owner: str) -> ProgramStack:
+        """A stack whose owner id is known from labels or from a record, so that it needs no outputs."""
+        stack = self.by_full_name(name)
+        stack.known_owner = owner
+        return stack
 
     def by_full_name(self, name: str) -> "ProgramStack":
         """A stack of this program, whether it is up or not."""
@@ -156,6 +176,12 @@ class ProgramStack(Stack):
     """A stack of a user's program. Its spec is the one last deployed; for the current one see `ProgramProject.declared`."""
 
     project: ProgramProject
+    source_kind = "project"
+    known_owner: str | None = None
+
+    @property
+    def source(self) -> Path:
+        return self.project.folder
 
     @property
     def home(self) -> PulumiStack:
@@ -167,7 +193,7 @@ class ProgramStack(Stack):
 
     @property
     def owner(self) -> str:
-        return self.access().inventory.owner
+        return self.known_owner or self.access().inventory.owner
 
     def outputs(self) -> Mapping[str, Any]:
         return self.project.outputs().get(self.name, {})
@@ -182,12 +208,28 @@ class ProgramStack(Stack):
         return parse_overrides(self.home.setting(f"{PROJECT}:{overrides_key(self.name)}"), self.name)
 
     def override(self, changes: Changes) -> None:
+        self.home.configure({f"{PROJECT}:{key}": value for key, value in self.settings_for(changes).items()})
+
+    def settings_for(self, changes: Changes) -> Changes:
+        """The setting of the Pulumi stack that holds the overrides after `changes`."""
         kept = {path: value for path, value in {**self.overrides(), **changes}.items() if value is not None}
-        self.home.configure({f"{PROJECT}:{overrides_key(self.name)}": json.dumps(kept, sort_keys=True) if kept else None})
+        return {overrides_key(self.name): json.dumps(kept, sort_keys=True) if kept else None}
+
+    def edit_notes(self, _changes: Mapping[str, str] | None = None, /) -> tuple[str, ...]:
+        """A program's edits show only in a preview."""
+        return ()
+
+    def preview_of_others(self, options: Sequence[str]) -> Mapping[str, Any]:
+        return dict(json.loads(self.home.run("preview", "--json", *options, seconds=UPDATE_SECONDS)))
 
 
 class SavedStack(ProgramStack):
     """A stack without Pulumi: its locks are those of this user."""
+
+    has_state = False
+
+    def deriving_key(self) -> AbstractContextManager[None]:
+        return nullcontext()
 
     @cached_property
     def locks(self) -> Locks:

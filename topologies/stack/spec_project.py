@@ -3,7 +3,7 @@
 import os
 import secrets
 import sys
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping, Sequence
 from functools import cached_property
 from pathlib import Path
 from typing import Any
@@ -15,6 +15,10 @@ from topologies.security.rotation_phases import ROTATION_PREFIX, Rotations, conf
 from topologies.spec.fields.stack import Spec
 from topologies.spec.load import load_spec
 from topologies.spec.stack_name import STACK_NAME
+from topologies.stack import deployed_settings
+from topologies.stack.deployed_settings import Deployed
+from topologies.stack.deployed_spec import PENDING, deployed_spec, describe_edits, edited_fields
+from topologies.stack.intended_stack import doubt_about, note_about
 from topologies.stack.kept import read_record
 from topologies.stack.ownership import write_once
 from topologies.stack.program_state import stacks_in_state
@@ -42,6 +46,10 @@ BUILT_IN_FILES = {
 
 class NoStackYet(UsageError):
     """--stack is missing, and the project has no stack."""
+
+    def __init__(self, how_to_begin: Message) -> None:
+        super().__init__("--stack is missing, and there is no stack yet; ", how_to_begin)
+        self.how_to_begin = how_to_begin
 
 
 def built_in_folder() -> Path:
@@ -114,6 +122,21 @@ class SpecProject(Project):
         stack = self.stack(name)
         return stack.name, stack.spec()
 
+    def namesake_of(self, pulumi_stack: str) -> SpecStack | None:
+        return self.stack(pulumi_stack) if STACK_NAME.fullmatch(pulumi_stack) else None
+
+    def new_spec_file(self, name: str) -> Path | None:
+        stack = self.stack(name)
+        if stack.home.exists():
+            return None
+        if stack.is_declared:
+            raise UsageError(
+                f"stack {stack} has a spec and is not up; use a name that is free",
+                Remedy.UP(stack, when="to restore into that stack", first="set its shards in the spec"),
+            )
+        folder = self.spec_folder if self.is_built_in else self.root / GENERATED
+        return folder / f"{name}.yaml"
+
     def stacks_in(self, folder: Path) -> list["SpecStack"]:
         """The stacks whose spec is in this folder or below it."""
         return [stack for stack in self.stacks() if stack.spec_file().is_relative_to(folder.resolve())]
@@ -131,7 +154,7 @@ class SpecProject(Project):
             return here[0]
         if stacks:
             raise UsageError(f"--stack is missing; there are these stacks: {', '.join(map(str, stacks))}")
-        raise NoStackYet("--stack is missing, and there is no stack yet; ", self.how_to_begin())
+        raise NoStackYet(self.how_to_begin())
 
     def how_to_begin(self, name: str = "shop") -> Message:
         """Advice for a user who has named no existing stack."""
@@ -145,6 +168,7 @@ class SpecStack(Stack):
     """A stack whose configuration names a spec file, and overrides single fields of it."""
 
     project: SpecProject
+    source_kind = "spec"
     is_implied = False
     """Whether a command has chosen it because --stack was left out."""
 
@@ -166,9 +190,22 @@ class SpecStack(Stack):
         return owner_in_state(self.home.local_export(), self.name)
 
     @property
+    def source(self) -> Path:
+        return self.spec_file()
+
+    @property
     def is_declared(self) -> bool:
-        """Whether it has a configuration or a spec, even if it was never up."""
-        return self.config.file.exists() or self.config.template.exists() or self.spec_file().exists()
+        return self.is_configured or self.config.template.exists() or self.spec_file().exists()
+
+    @property
+    def is_configured(self) -> bool:
+        return self.config.file.exists()
+
+    def doubt(self) -> str | None:
+        return doubt_about(self) if self.project.is_built_in else None
+
+    def note_on_choice(self) -> str | None:
+        return note_about(self) if self.project.is_built_in else None
 
     def require_declared(self) -> None:
         if not self.is_declared:
@@ -220,8 +257,8 @@ class SpecStack(Stack):
                 )
             )
         if not self.project.is_built_in:
-            return load_spec(file, _overrides(settings), self.project.root)
-        spec = load_spec(file, _overrides(settings), file.parent)
+            return load_spec(file, overrides_in(settings), self.project.root)
+        spec = load_spec(file, overrides_in(settings), file.parent)
         sources = {user: source.relative_to(file.parent) for user, source in spec.passwords.items()}
         spec = spec.model_copy(update={"passwords": sources}) if sources else spec
         if spec.standby_of:  # Pulumi runs in another folder
@@ -232,25 +269,59 @@ class SpecStack(Stack):
         return spec
 
     def overrides(self) -> dict[str, str]:
-        return _overrides(self.settings())
+        return overrides_in(self.settings())
 
     def deployed_overrides(self) -> dict[str, str]:
         base = self.config.noted_base()
-        return self.overrides() if base is None else _overrides(base)
+        return self.overrides() if base is None else overrides_in(base)
 
     def override(self, changes: Changes) -> None:
         self.home.configure({f"{PROJECT}:{path}": value for path, value in changes.items()})
-        self.forget_owner()
+        self._forget_owner()
 
-    def forget_owner(self) -> None:
+    def take_over_settings(self, check: Callable[[Deployed], None] | None = None) -> list[str]:
+        """`check` may refuse the deployed settings first."""
+        try:
+            changes = deployed_settings.take_over(self.config, self.home, check)
+        except NoStack:
+            return []
+        if OWNER_KEY in changes:
+            self._forget_owner()
+        return [f"taken over from the deployed stack: {line}" for line in deployed_settings.describe(changes)]
+
+    def edit_notes(self, changes: Mapping[str, str] | None = None) -> tuple[str, ...]:
+        deployed = deployed_spec(self.home.export(), self.name, changes)
+        if not deployed:
+            return ()
+        file = self.spec_file()
+        if not file.exists():
+            up = Remedy.UP(self, Blank("FILE"))
+            return (f"the spec {file} is gone; if it has moved, run `{up.command()}` with its new path",)
+        # Without its encrypted settings, a section would look edited or incomplete.
+        secret = {path.partition(".")[0] for path in self.config.encrypted_settings()}
+        try:
+            declared = self.declared_spec()
+        except InvalidInput:
+            return () if secret else (f"{PENDING}, and {file} is not valid; `{Remedy.UP(self).command()}` says why",)
+        fields = [path for path in edited_fields(deployed, declared) if path.partition(".")[0] not in secret]
+        return (describe_edits(self.name, fields),) if fields else ()
+
+    def preview_of_others(self, _options: Sequence[str], /) -> Mapping[str, Any]:
+        return {}
+
+    def _forget_owner(self) -> None:
         """Read the owner id again, because the configuration has changed."""
         vars(self).pop("owner", None)
 
     def rotations(self) -> Rotations:
         return parse(self.settings().get(config_key(self.name)), self.name)
 
+    def known_rotations(self) -> Rotations:
+        return self.rotations()
 
-def _overrides(settings: Mapping[str, str]) -> dict[str, str]:
+
+def overrides_in(settings: Mapping[str, str]) -> dict[str, str]:
+    """Those of a stack's settings that override a field of its spec."""
     return {
         key: value for key, value in settings.items() if key not in (SPEC_KEY, OWNER_KEY) and not key.startswith(ROTATION_PREFIX)
     }

@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext, suppress
 from functools import cached_property
 from pathlib import Path
-from typing import Any
+from typing import Any, ClassVar
 
 from pydantic import ConfigDict, Field
 
@@ -18,6 +18,7 @@ from topologies.spec.fields.stack import Spec
 from topologies.stack.inventory import Access, parse_access
 from topologies.stack.lock import Locks
 from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
+from topologies.stack.pulumi_cli.workspace import Workspace
 from topologies.stack.stack_config import PROJECT
 from topologies.stack.state_resources import SPREADER, resources_in
 lazy from topologies.servers.announcements import announced_operation
@@ -49,9 +50,27 @@ class Project(ABC):
     def variables(self) -> Mapping[str, str]:
         """Environment variables with which another command finds this project."""
 
+    @property
+    @abstractmethod
+    def workspace(self) -> Workspace:
+        """Where Pulumi runs for this project."""
+
+    @abstractmethod
+    def namesake_of(self, pulumi_stack: str, /) -> Stack | None:
+        """The stack that the name of a Pulumi stack stands for, if it stands for one."""
+
+    @abstractmethod
+    def new_spec_file(self, name: str) -> Path | None:
+        """Where a command writes the spec of a stack that it creates; None if the stack exists. Raises UsageError."""
+
 
 class Stack(ABC):
     """A stack by its full name. What Pulumi knows of it is read once, and again after an update or after taking a lock."""
+
+    source_kind: ClassVar[str]
+    """What messages call the `source`."""
+    has_state: ClassVar[bool] = True
+    """Whether it has a `home`. Saved outputs have none."""
 
     def __init__(self, name: str, project: Project) -> None:
         self.name = name
@@ -65,6 +84,29 @@ class Stack(ABC):
     @abstractmethod
     def home(self) -> PulumiStack:
         """The Pulumi stack that holds this one; a program's may hold several."""
+
+    @property
+    @abstractmethod
+    def source(self) -> Path:
+        """The file or folder that declares it."""
+
+    @property
+    def is_declared(self) -> bool:
+        """Whether something declares it, even if it was never up."""
+        return True
+
+    @property
+    def is_configured(self) -> bool:
+        """Whether this machine has its settings."""
+        return True
+
+    def doubt(self) -> str | None:
+        """Why the current folder points to another stack than this one; None if it does not."""
+        return None
+
+    def note_on_choice(self) -> str | None:
+        """What every command says about a stack that it may have chosen wrongly."""
+        return None
 
     @property
     def resource_prefix(self) -> str:
@@ -100,6 +142,22 @@ class Stack(ABC):
     def override(self, changes: Changes) -> None:
         """Store changes for this and every later update."""
 
+    def take_over_settings(self) -> list[str]:
+        """Copy into this clone what another one has deployed, such as a rotation or a drained host; returns a line for each."""
+        return []
+
+    @abstractmethod
+    def edit_notes(self, changes: Mapping[str, str] | None = None, /) -> tuple[str, ...]:
+        """Notes about the pending edits that show without a run of Pulumi. The running command makes `changes` itself."""
+
+    @abstractmethod
+    def preview_of_others(self, options: Sequence[str], /) -> Mapping[str, Any]:
+        """The output of `pulumi preview --json` if the `home` can hold other resources than this stack's; else empty."""
+
+    def deriving_key(self) -> AbstractContextManager[None]:
+        """Prepare the decryption of the state while the block runs."""
+        return self.home.deriving_key()
+
     @cached_property
     def locks(self) -> Locks:
         return Locks(self.name, self.home, self._announce)
@@ -133,6 +191,10 @@ class Stack(ABC):
 
     def rotations(self) -> Rotations:
         return parse(self.home.setting(f"{PROJECT}:{config_key(self.name)}"), self.name)
+
+    def known_rotations(self) -> Rotations | None:
+        """The rotations if they can be read without starting Pulumi, which is slow."""
+        return None
 
     def store_rotations(self, rotations: Rotations) -> None:
         """Store the rotations in the stack's configuration. They hold no secret."""

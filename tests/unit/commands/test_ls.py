@@ -26,7 +26,9 @@ def stack(name, outputs=("inventory",), error=None, silent_nodes=()):
     seen = observed(INVENTORY, formed(INVENTORY) | {node: silent(node) for node in silent_nodes})
     access = SimpleNamespace(inventory=INVENTORY, seen=seen)
     project = SimpleNamespace(folder=Path("/srv"))
-    return SimpleNamespace(name=name, owner="own", project=project, outputs=read, access=lambda: access)
+    return SimpleNamespace(
+        name=name, owner="own", project=project, source=project.folder, is_declared=True, outputs=read, access=lambda: access
+    )
 
 
 STACKS = {

@@ -15,10 +15,11 @@ from topologies.health.observing.observation import NodeState
 from topologies.provision.lifecycle import host_changes
 from topologies.provision.lifecycle.host_changes import without, without_copy
 from topologies.spec.fields.stack import Spec
-from topologies.stack import absent_hosts, pending_edits
+from topologies.stack import absent_hosts
 from topologies.stack.deployed_spec import edited_fields
 from topologies.stack.inventory import Inventory
 from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
+from topologies.stack.spec_project import SpecStack
 
 PREFIX = "urn:pulumi:shop::redis-topologies::redis:topology:Topology$"
 CONTAINER = "docker:index/container:Container"
@@ -27,7 +28,7 @@ CONTAINER = "docker:index/container:Container"
 @pytest.fixture(autouse=True)
 def current_state(monkeypatch):
     monkeypatch.setattr(host_changes, "require_current_state", lambda _: None)
-    monkeypatch.setattr(pending_edits, "take_over_settings", lambda _: None)
+    monkeypatch.setattr(SpecStack, "take_over_settings", lambda _: [])
 
 
 def made(kind: str, name: str, host: str = "", needs: tuple[str, ...] = ()) -> dict[str, Any]:

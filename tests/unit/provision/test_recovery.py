@@ -92,7 +92,7 @@ def test_a_backup_agent_on_another_machine_is_not_taken_for_gone(monkeypatch: py
     monkeypatch.setattr(PulumiStack, "run_in_terminal", lambda *_: pytest.fail("Pulumi has read what exists here"))
     monkeypatch.setattr(recovery, "this_engine", lambda: {"id": "of the image", "machine": "two.example"}, raising=False)
     with pytest.raises(Unreachable, match=r"runs on the machine one\.example"):
-        recovery.recover(stack())
+        recovery.recover([stack()], list)
 
 
 @pytest.mark.parametrize(

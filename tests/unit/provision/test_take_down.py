@@ -19,12 +19,14 @@ from topologies.docker.engine.labelled_stacks import LabelledStack
 from topologies.errors import Busy, CheckFailed, ExitCode, InvalidInput, NotOurs, ToolkitError, UsageError
 from topologies.health.observing.observation import NodeState
 from topologies.paths import PROJECT_FOLDER
-from topologies.provision.lifecycle import bring_up, other_owners, recovery
+from topologies.provision.lifecycle import bring_up, other_owners, program_deployment, recovery
 from topologies.provision.lifecycle import take_down as module
 from topologies.provision.lifecycle.confirmation import Declined
 from topologies.provision.lifecycle.deployed_objects import CONTAINER_TYPE
+from topologies.provision.lifecycle.program_deployment import ProgramDeployment
 from topologies.provision.lifecycle.program_stacks import Created, created_in_state
 from topologies.provision.lifecycle.recovery import PROVIDER_TYPE, VOLUME_TYPE
+from topologies.provision.lifecycle.spec_deployment import SpecDeployment
 from topologies.provision.lifecycle.take_down import NETWORK_TYPE, take_down
 from topologies.provision.lifecycle.unknown_objects import Unknown, labels_of
 from topologies.remedies import Remedy
@@ -100,6 +102,14 @@ def cluster(name: str = "cluster") -> SpecStack:
     return SpecProject(PROJECT_FOLDER).stack(name)
 
 
+def deployment(name="cluster"):
+    return SpecDeployment(cluster(name))
+
+
+def of_program(folder, name=None):
+    return ProgramDeployment(program(folder), name)
+
+
 @pytest.fixture
 def engine(monkeypatch: pytest.MonkeyPatch, tmp_path: Any) -> Engine:
     monkeypatch.setenv("PULUMI_BACKEND_URL", f"file://{tmp_path}")
@@ -113,8 +123,9 @@ def engine(monkeypatch: pytest.MonkeyPatch, tmp_path: Any) -> Engine:
     monkeypatch.setattr(module, "require_complete_source", lambda _: None)
     monkeypatch.setattr(module, "find_forwarders", lambda *_: [])
     monkeypatch.setattr(module, "require_current_state", lambda _: None)
-    monkeypatch.setattr(module.StateGuard, "require_current", lambda _: None)
-    monkeypatch.setattr(module, "take_over_settings", lambda *_: None)
+    monkeypatch.setattr(module, "remove_helpers", lambda *_: None)
+    monkeypatch.setattr(PulumiStack, "unlock", lambda _: {})
+    monkeypatch.setattr(SpecStack, "take_over_settings", lambda _: [])
     monkeypatch.setattr(module, "finish_interrupted", lambda _: True)
     monkeypatch.setattr(module, "import_unknown", lambda *_: Unknown({}))
     monkeypatch.setattr(kept, "keep", lambda _: None)
@@ -125,12 +136,12 @@ def engine(monkeypatch: pytest.MonkeyPatch, tmp_path: Any) -> Engine:
 
 
 def test_a_stack_that_was_removed_from_the_backend_alone_leaves_nothing_running(engine: Engine) -> None:
-    assert take_down(cluster(), "keep") == ExitCode.OK
+    assert take_down(deployment(), "keep") == ExitCode.OK
     assert engine.done == ["stop", "remove container", "remove network"]
 
 
 def test_volumes_go_only_when_the_data_is_given_up(engine: Engine) -> None:
-    assert take_down(cluster(), "delete") == ExitCode.OK
+    assert take_down(deployment(), "delete") == ExitCode.OK
     assert engine.done[-1] == "remove volume"
     assert engine.given_up == {"cluster": engine.done}
 
@@ -139,18 +150,18 @@ def test_nothing_is_touched_before_the_user_has_agreed(engine: Engine, monkeypat
     monkeypatch.setattr(sys, "stdin", SimpleNamespace(isatty=lambda: True, readline=lambda: "\n"))
     monkeypatch.setattr(sys.stderr, "isatty", lambda: True)
     with pytest.raises(Declined):
-        take_down(cluster(), "delete")
+        take_down(deployment(), "delete")
     assert "this deletes the data of stack cluster: 5 keys" in capsys.readouterr().err
-    assert take_down(cluster(), "delete", dry_run=True) == take_down(cluster(), "delete", ["--preview-only"]) == ExitCode.OK
+    assert take_down(deployment(), "delete", dry_run=True) == take_down(deployment(), "delete", ["--preview-only"]) == ExitCode.OK
     assert engine.done == []
-    assert take_down(cluster(), "delete", ["--yes"]) == ExitCode.OK
+    assert take_down(deployment(), "delete", ["--yes"]) == ExitCode.OK
     assert engine.done[-1] == "remove volume"
 
 
 def test_the_stack_of_another_state_is_not_reported_as_taken_down(engine: Engine) -> None:
     engine.namesakes = [LabelledStack("cluster", "ffffffffffff", 6, ("data",))]
     with pytest.raises(NotOurs, match="belongs to another Pulumi state"):
-        take_down(cluster(), "delete")
+        take_down(deployment(), "delete")
     assert engine.done == []
 
 
@@ -160,11 +171,11 @@ def test_volumes_of_nodes_that_lack_the_labels_are_named_and_not_deleted(engine:
         *({"Name": name, "Labels": None} for name in (*unlabelled, "redis-cluster-node-1-node-1-data", "redis-cluster-backup")),
         {"Name": "redis-cluster-node-2-1-data", "Labels": {"redis-topologies.owner": "another"}},
     ]
-    assert take_down(cluster(), "keep") == ExitCode.OK
+    assert take_down(deployment(), "keep") == ExitCode.OK
     assert f"kept the volumes data, {', '.join(unlabelled)};" in capsys.readouterr().out
     for _ in range(2):
         with pytest.raises(CheckFailed) as left:
-            take_down(cluster(), "delete")
+            take_down(deployment(), "delete")
         assert left.value.advice == (Remedy.DELETE_VOLUMES("ssh://host", *unlabelled),)
     assert engine.done.count("remove volume") == 1
     assert "no data volume" not in capsys.readouterr().out
@@ -174,7 +185,7 @@ def test_a_forwarder_that_mounts_the_configuration_must_go_first(engine: Engine,
     forwarders = [{"Name": "/of-0.7", "Mounts": []}, {"Name": "/shop-redis-1", "Mounts": [{"Destination": "/config"}]}]
     monkeypatch.setattr(module, "find_forwarders", lambda *_: forwarders)
     with pytest.raises(UsageError) as refusal:
-        take_down(cluster(), "keep")
+        take_down(deployment(), "keep")
     assert [advice.command() for advice in refusal.value.advice] == ["docker rm --force shop-redis-1"]
     assert engine.done == []
 
@@ -185,26 +196,26 @@ def test_a_stack_with_the_only_complete_copy_is_not_taken_down(engine: Engine, m
 
     monkeypatch.setattr(module, "require_complete_source", refuse)
     with pytest.raises(UsageError, match="a return was interrupted"):
-        take_down(cluster(), "delete")
+        take_down(deployment(), "delete")
     assert engine.done == []
 
 
 def test_a_program_that_gives_its_stacks_up_ends_migrations_into_them(
     engine: Engine, monkeypatch: pytest.MonkeyPatch, tmp_path: Any
 ) -> None:
-    engine.labels = labels_of("shop-ci-cache", "abc")
+    engine.labels = labels_of(program(tmp_path).with_owner("shop-ci-cache", "abc"))
     monkeypatch.setattr(PulumiStack, "export", lambda _: {})
     record = kept.Kept(stack="shop-ci-cache", owner="abc", engines=("local",))  # it is down already
     monkeypatch.setattr(kept, "read_records", lambda _: [record])
     monkeypatch.setattr(PulumiStack, "run_in_terminal", lambda *_: ExitCode.OK)
-    monkeypatch.setattr(module, "docker_client", lambda _: engine)
-    assert module.take_down_program(program(tmp_path), "delete") == ExitCode.OK
+    monkeypatch.setattr(program_deployment, "docker_client", lambda _: engine)
+    assert take_down(of_program(tmp_path), "delete") == ExitCode.OK
     assert engine.given_up == {"shop-ci-cache": ["remove volume"]}
     assert engine.forgotten == ["shop-ci-cache"]
 
     engine.by_name = [{"Name": "redis-shop-ci-cache-node-1-data", "Labels": {}}]
     with pytest.raises(CheckFailed, match="volume rm redis-shop-ci-cache-node-1-data"):
-        module.take_down_program(program(tmp_path), "delete")
+        take_down(of_program(tmp_path), "delete")
 
 
 def test_a_preview_deletes_no_kept_data_and_removes_no_container(engine: Engine, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -212,7 +223,7 @@ def test_a_preview_deletes_no_kept_data_and_removes_no_container(engine: Engine,
     monkeypatch.setattr(PulumiStack, "exists", lambda _: True)
     commands = []
     monkeypatch.setattr(PulumiStack, "run_in_terminal", lambda _home, arguments, *_: commands.append(arguments) or ExitCode.OK)
-    assert take_down(cluster(), "delete", ["--preview-only", "--yes"]) == ExitCode.OK
+    assert take_down(deployment(), "delete", ["--preview-only", "--yes"]) == ExitCode.OK
     assert commands == [["destroy", "--preview-only"]], "Pulumi refuses --yes beside it"
     assert (engine.done, engine.forgotten) == ([], [])
 
@@ -236,7 +247,7 @@ def test_a_network_that_docker_has_miscounted_does_not_keep_a_stack_from_going_d
     engine: Engine, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     fail_to_destroy(engine, monkeypatch, "network net id n has active endpoints", PROVIDER_TYPE)
-    assert take_down(cluster(), "delete") == ExitCode.OK
+    assert take_down(deployment(), "delete") == ExitCode.OK
     assert engine.done == ["remove volume"]
     assert "a restart of the Docker engine frees it" in capsys.readouterr().out
 
@@ -247,13 +258,13 @@ def test_any_other_failure_of_pulumi_leaves_the_data_alone(
 ) -> None:
     fail_to_destroy(engine, monkeypatch, refusal, *left)
     with pytest.raises(ToolkitError, match="without giving a reason"):
-        take_down(cluster(), "delete")
+        take_down(deployment(), "delete")
     assert engine.done == []
 
 
 def test_a_name_without_a_spec_is_a_mistake(engine: Engine) -> None:
     with pytest.raises(InvalidInput, match="there is no stack clutser"):
-        take_down(cluster("clutser"), "delete")
+        take_down(deployment("clutser"), "delete")
     assert engine.done == []
 
 
@@ -262,7 +273,7 @@ def test_nobody_starts_or_removes_nodes_while_a_restore_exchanges_their_files(en
     with cluster().locks.hold(RESTORE):
         for change in (bring_up.bring_up, partial(take_down, data="delete")):
             with pytest.raises(Busy, match="another restore of stack cluster is running"):
-                change(cluster())
+                change(deployment())
     assert engine.done == []
 
 
@@ -281,7 +292,7 @@ def test_hosts_that_want_a_certificate_are_asked_with_it_also_after_the_nodes_ar
     monkeypatch.setattr(recovery, "docker_client", connect)
     monkeypatch.setattr(PulumiStack, "exists", lambda _: True)
     monkeypatch.setattr(PulumiStack, "run_in_terminal", lambda *_: ExitCode.OK)
-    assert take_down(cluster(), "delete") == ExitCode.OK
+    assert take_down(deployment(), "delete") == ExitCode.OK
     assert used == ["/certificates"]
 
 
@@ -304,12 +315,12 @@ def test_data_that_no_volume_has_is_not_promised_to_be_kept(
     monkeypatch.setattr(module, "observe_fleet", lambda *_: seen)
     monkeypatch.setattr(module, "temporary_primaries", lambda _: ())
     if accepts_loss:
-        assert take_down(cluster(), "keep") == ExitCode.OK
+        assert take_down(deployment(), "keep") == ExitCode.OK
     else:
         with pytest.raises(UsageError, match=r"5 keys to disk .* Nothing was changed.* --data delete`"):
-            take_down(cluster(), "keep")
+            take_down(deployment(), "keep")
         assert engine.done == []
-        assert take_down(cluster(), "delete") == ExitCode.OK
+        assert take_down(deployment(), "delete") == ExitCode.OK
     assert engine.done[0] == "destroy"
 
 
@@ -323,7 +334,7 @@ def test_a_server_that_hangs_may_have_data_that_no_volume_has(engine: Engine, mo
     monkeypatch.setattr(module, "temporary_primaries", lambda _: ())
     monkeypatch.setattr(module, "may_hide_changes", lambda *_: True)
     with pytest.raises(UsageError, match="node-1 runs but does not answer"):
-        take_down(cluster(), "keep")
+        take_down(deployment(), "keep")
     assert engine.done == []
 
 
@@ -347,7 +358,7 @@ def test_a_temporary_replica_that_is_primary_is_not_removed_with_its_data(
     monkeypatch.setattr(PulumiStack, "run_in_terminal", lambda *_: pytest.fail("the stack was destroyed"))
     monkeypatch.setattr(node_containers.Containers, "labelled", lambda *_: map(made, files))
     with pytest.raises(UsageError, match=r"has left redis-shop-node-3 as primary, .* run `redis-topologies up"):
-        take_down(cluster(), "keep")
+        take_down(deployment(), "keep")
     assert engine.done == []
 
 
@@ -369,7 +380,7 @@ def test_data_on_this_environments_engine_goes_when_another_stack_of_the_program
     engine: Engine, monkeypatch: pytest.MonkeyPatch, tmp_path: Any
 ) -> None:
     """Otherwise the data would silently remain, and the next `up` would reuse it."""
-    monkeypatch.setattr(module, "docker_client", lambda host: engine if host == "local" else EMPTY)
+    monkeypatch.setattr(program_deployment, "docker_client", lambda host: engine if host == "local" else EMPTY)
     urn = f"urn:pulumi:ci::shop::{COMPONENT_TYPE}$"
     local, remote = f"urn:pulumi:ci::shop::{PROVIDER_TYPE}::default::id", f"{urn}{PROVIDER_TYPE}::far-host-a::id"
     resources = [
@@ -387,10 +398,10 @@ def test_data_on_this_environments_engine_goes_when_another_stack_of_the_program
             )
         ),
     ]
-    engine.labels = labels_of("cluster", "me")
+    engine.labels = labels_of(program(tmp_path).with_owner("cluster", "me"))
     monkeypatch.setattr(PulumiStack, "export", lambda _: {"deployment": {"resources": resources}})
     monkeypatch.setattr(PulumiStack, "run_in_terminal", lambda *_: ExitCode.OK)
-    assert module.take_down_program(program(tmp_path), "delete") == ExitCode.OK
+    assert take_down(of_program(tmp_path), "delete") == ExitCode.OK
     assert engine.done == ["remove volume"]
     with pytest.raises(UsageError, match="leave --stack far out"):
-        module.take_down_program(program(tmp_path), "delete", name="far")
+        take_down(of_program(tmp_path, "far"), "delete")

@@ -104,11 +104,13 @@ def resources(monkeypatch):
 
 @pytest.fixture
 def stack(tmp_path):
-    return checkout(tmp_path).stack("shop")
+    stack = checkout(tmp_path).stack("shop")
+    stack.owner = "me"
+    return stack
 
 
 def clear(stack, *engines, is_certain=True):
-    clear_unknown(engines, stack, is_certain=is_certain, yes=False, owner="me")
+    clear_unknown(engines, stack, is_certain=is_certain, yes=False)
 
 
 def containers_in(resources):
@@ -136,7 +138,7 @@ def test_a_container_takes_the_entry_of_its_predecessor(stack, resources, former
     assert "pendingReplacement" not in entry
     assert {"label": REVISION_LABEL, "value": IMPORTED} in entry["outputs"]["labels"]
     assert engine.removed == []
-    assert not list(describe_unknown(find_unknown([engine], stack, "me")))
+    assert not list(describe_unknown(find_unknown([engine], stack)))
 
 
 def test_running_containers_without_an_entry_get_the_names_that_the_program_declares(stack, resources):
@@ -178,7 +180,7 @@ def test_a_second_running_container_of_a_node_is_neither_imported_nor_removed(st
 def test_a_dry_run_names_both_and_changes_nothing(stack, resources):
     resources += deployed(node())
     engine = Engine("a").add("new").add("idle", "redis-shop-carrier", "created", None)
-    imported, removed = describe_unknown(find_unknown([engine], stack, "me"))
+    imported, removed = describe_unknown(find_unknown([engine], stack))
     assert imported.startswith("would import container redis-shop-node-1 ")
     assert removed.startswith("would remove container redis-shop-carrier,")
     assert (resources, engine.removed) == (deployed(node()), [])

@@ -10,7 +10,7 @@ from topologies.commands import pulumi
 from topologies.commands._command import exit_code
 from topologies.commands._spec_file import deployed_from, refuse_secrets, spec_argument, stack_of_file
 from topologies.errors import UsageError
-from topologies.provision.lifecycle.bring_up import take_over_settings
+from topologies.provision.lifecycle.spec_deployment import SpecDeployment
 from topologies.stack import deployed_settings
 from topologies.stack import find_project as module
 from topologies.stack.deployed_settings import Deployed
@@ -80,9 +80,9 @@ def test_a_file_of_the_same_name_does_not_change_a_deployed_stack(monkeypatch):
     config = json.dumps({f"{deployed_settings.PROJECT}:{key}": {"value": value} for key, value in stack.settings().items()})
     monkeypatch.setattr(stack.home, "run", lambda *_, **__: config)
     monkeypatch.setattr(deployed_settings, "_deployed", lambda *_: Deployed(values=stack.settings()))
-    take_over_settings(stack, print, Path("a/redis.yaml").resolve())
+    SpecDeployment(stack, Path("a/redis.yaml").resolve()).next_specs({}, print)
     with pytest.raises(UsageError, match="there is a stack redis already"):
-        take_over_settings(stack, print, Path("b/redis.yaml").resolve())
+        SpecDeployment(stack, Path("b/redis.yaml").resolve()).next_specs({}, print)
 
 
 def test_specs_in_the_folder_of_a_program_are_told_apart_from_it(tmp_path):

@@ -11,9 +11,8 @@ from topologies.errors import InvalidInput
 from topologies.monitoring.receivers import receiver_block
 from topologies.provision.resources import as_deployed as in_program
 from topologies.spec.load import spec_from_data
-from topologies.stack import pending_edits
 from topologies.stack.deployed_spec import VARIABLE, deployed_spec, edited_fields
-from topologies.stack.pending_edits import as_deployed, edit_notes, edited_resources
+from topologies.stack.pending_edits import as_deployed, edited_resources
 from topologies.stack.state_resources import resources_in
 
 
@@ -44,10 +43,10 @@ def test_whatever_became_of_the_file_is_only_mentioned(text, note, tmp_path, mon
     if text:
         stack.spec_file().write_text(text)
     monkeypatch.setattr(stack.home, "export", lambda: state_of(spec=spec_of(users={"reports": "+get"})))
-    monkeypatch.setattr(pending_edits, "take_over_settings", lambda _: None)
+    monkeypatch.setattr(stack, "take_over_settings", list)
     with as_deployed(stack):
         assert "reports" in stack.spec().users
-    assert note in edit_notes(stack)[0]
+    assert note in stack.edit_notes()[0]
     assert VARIABLE not in stack.home.variables
 
 

@@ -9,10 +9,10 @@ import logging
 import os
 import shlex
 import sys
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from contextlib import closing
 from dataclasses import asdict
-from functools import cache, partial
+from functools import cache
 from pathlib import Path
 
 from topologies.docker.engine.docker_client import connect
@@ -41,24 +41,16 @@ def on_its_engine[S: Stack](stack: S) -> S:
 
     The stack's nodes can then be reached from here, or a note says why not: some commands need no node.
     """
-    _follow(stack.name, lambda: stack.owner)
-    return stack
-
-
-def follow_stacks(owners: Mapping[str, str]) -> None:
-    """`on_its_engine` for the stacks of a Pulumi program, given with their owner ids."""
-    for stack, owner in owners.items():
-        _follow(stack, partial(str, owner))
-
-
-def _follow(stack: str, owner: Callable[[], str]) -> None:
-    if (own := engine_of(stack, owner)) != (chosen := chosen_endpoint()):
-        print(f"note: {difference(stack, own, chosen)}; this command uses the stack's engine", file=sys.stderr, flush=True)
+    own = engine_of(stack.name, lambda: stack.owner)
+    chosen = chosen_endpoint()
+    if own != chosen:
+        print(f"note: {difference(stack.name, own, chosen)}; this command uses the stack's engine", file=sys.stderr, flush=True)
         use_endpoint(own)
     try:
-        reach_stack(stack)
+        reach_stack(stack.name)
     except NoTunnel as error:
         print(f"note: {error!s}", file=sys.stderr, flush=True)
+    return stack
 
 
 def difference(stack: str, own: DockerEndpoint, chosen: DockerEndpoint) -> str:
@@ -134,7 +126,7 @@ def _records(stack: str) -> dict[str, DockerEndpoint]:
             records[file.stem.partition(".")[2]] = DockerEndpoint(stored["address"], stored.get("certificates"))
         except FileNotFoundError:  # a `down` has just removed it
             continue
-        except (OSError, ValueError, KeyError, TypeError):
+        except OSError, ValueError, KeyError, TypeError:
             raise Unreachable(
                 f"the record of the Docker engine of stack {stack} cannot be read; choose that engine with `docker context use`, "
                 f"then: rm {shlex.quote(str(file))}"

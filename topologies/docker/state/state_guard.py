@@ -1,14 +1,14 @@
 """Detects an outdated Pulumi state, which would roll back a running stack, and updates it from the copies on the hosts."""
 
 import sys
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 
 import docker
 from docker.errors import DockerException
 
 from topologies.docker.containers.container import FolderMissing
-from topologies.docker.engine.docker_client import clients_or_errors
+from topologies.docker.engine.docker_client import clients_or_errors, docker_client
 from topologies.docker.state.state_on_host import StateOnHost
 from topologies.errors import CheckFailed, InvalidInput, ToolkitError, Unreachable
 from topologies.remedies import Remedy
@@ -18,7 +18,6 @@ from topologies.stack.absent_hosts import absent_hosts
 from topologies.stack.deployed_spec import deployed_spec
 from topologies.stack.generation import Generation
 from topologies.stack.kept import CONVERGENCE_TYPE, CREDENTIALS_TYPE, read_record
-from topologies.stack.program_project import SavedStack
 from topologies.stack.pulumi_cli.failures import NoPassphrase, NoStack
 from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.stack.pulumi_cli.state_file import revealed
@@ -39,15 +38,19 @@ class StateGuard:
         self._copies_at_check: list[StateCopy | None] = []
 
     @classmethod
-    def of(cls, stack: Stack, owner: str | None = None) -> "StateGuard":
+    def of(cls, stack: Stack) -> "StateGuard":
         """Create a guard for a stack. Hosts come from the spec too, because an outdated state may lack some."""
-        deployed = deployed_spec(_export(stack.home), stack.name)
+        exported = _export(stack.home)
+        deployed = deployed_spec(exported, stack.name)
         hosts = dict(deployed.hosts) if deployed else {}
         if hosts or not deployed:
-            with suppress(InvalidInput, Unreachable):  # no spec file, or a program's stack that is not up
+            try:
                 hosts |= stack.spec().hosts
+            except InvalidInput, Unreachable:  # no spec file, or a program's stack that is not up
+                if exported and not deployed and (record := read_record(stack.home, stack.name)):
+                    return cls(stack.home, stack.name, stack.owner, answering_at(record.engines))
         present = {name: host for name, host in hosts.items() if name not in absent_hosts(stack.home)}
-        return cls(stack.home, stack.name, owner or stack.owner, answering_engines(present))
+        return cls(stack.home, stack.name, stack.owner, answering_engines(present))
 
     def require_current(self, change: str = "") -> Generation:
         """Raise OlderState if the state is outdated; otherwise return the generation for an update that deploys `change`.
@@ -190,7 +193,7 @@ class StateGuard:
 
 def require_current_state(stack: Stack) -> None:
     """Raise OlderState if Pulumi's state is outdated. A stack opened from saved outputs has no state to check."""
-    if not isinstance(stack, SavedStack):
+    if stack.has_state:
         StateGuard.of(stack).require_current()
 
 
@@ -207,6 +210,12 @@ def answering_engines(hosts: Mapping[str, HostSpec]) -> list[docker.DockerClient
         return [client for client in clients_or_errors(hosts).values() if not isinstance(client, Unreachable)]
     except Unreachable:
         return []
+
+
+def answering_at(addresses: Iterable[str]) -> Iterator[docker.DockerClient]:
+    for address in addresses:
+        with suppress(Unreachable):
+            yield docker_client(address)
 
 
 def _is_revoked(user: str, password: str, hosts: Sequence[StateOnHost]) -> bool:

@@ -5,8 +5,6 @@ from collections.abc import Sequence
 
 from topologies.errors import ExitCode, ToolkitError, UsageError
 from topologies.remedies import Remedy
-from topologies.stack.intended_stack import doubt_about
-from topologies.stack.spec_project import SpecStack
 from topologies.stack.stack import Stack
 from topologies.util.plural import plural
 lazy from topologies.health.observing.observation import observe_stack
@@ -40,9 +38,9 @@ def confirm(statement: str, question: str, yes: bool) -> None:
 
 def require_meant(stack: Stack) -> None:
     """Raises UsageError if the current folder points to another stack than the one that is about to lose something."""
-    if isinstance(stack, SpecStack) and (doubt := doubt_about(stack)):
+    if doubt := stack.doubt():
         raise UsageError(
-            f"{doubt}, so nothing was changed. If you mean that stack, run the command in {stack.spec_file().parent}",
+            f"{doubt}, so nothing was changed. If you mean that stack, run the command in {stack.source.parent}",
             Remedy.LIST_STACKS(when="to see the spec of each stack"),
         )
 
@@ -55,8 +53,7 @@ def confirm_replacing(stack: Stack, yes: bool) -> None:
 
 def describe(stack: Stack) -> str:
     """The name of a stack, where it is declared, and how many keys it holds."""
-    source = f"spec {stack.spec_file()}" if isinstance(stack, SpecStack) else f"project {stack.project.folder}"
-    return f"stack {stack} ({source}): {_keys(stack)}"
+    return f"stack {stack} ({stack.source_kind} {stack.source}): {_keys(stack)}"
 
 
 def _keys(stack: Stack) -> str:

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Mapping
 from fnmatch import fnmatch
-from typing import Any, cast
+from typing import Any
 
 from topologies.backup.docker_objects import agent_container
 from topologies.docker.engine.docker_client import clients_or_errors, docker_client
@@ -15,7 +15,7 @@ from topologies.operations.converge.leaving_nodes import takes_no_part
 from topologies.operations.converge.restart_order import accepts_loss
 from topologies.operations.converge.spread_primaries import spread_primaries
 from topologies.provision.lifecycle.bring_up import bring_up
-from topologies.provision.lifecycle.bring_up_program import bring_up_program
+from topologies.provision.lifecycle.find_deployment import deployment_of
 from topologies.provision.lifecycle.old_copies import require_no_old_copies
 from topologies.remedies import Remedy
 from topologies.spec.checks import check
@@ -26,8 +26,6 @@ from topologies.stack.deployed_spec import deployed_spec
 from topologies.stack.inventory import Inventory
 from topologies.stack.lock import UPDATE
 from topologies.stack.pending_edits import as_deployed
-from topologies.stack.program_project import ProgramProject
-from topologies.stack.spec_project import SpecStack
 from topologies.stack.stack import Stack
 from topologies.stack.state_resources import not_mentioning
 from topologies.util.progress import Report
@@ -135,9 +133,7 @@ def _set_drained(stack: Stack, host: str, is_drained: bool) -> None:
 
 def _bring_up(stack: Stack, changes: Mapping[str, str]) -> int:
     with as_deployed(stack, {**_drained_hosts(stack), **changes}):
-        if isinstance(stack, SpecStack):
-            return bring_up(stack)
-        return bring_up_program(cast(ProgramProject, stack.project), ["--yes", "--skip-preview"])
+        return bring_up(deployment_of(stack.project, stack.name))
 
 
 def _require_host(spec: Spec, host: str) -> None:

@@ -1,21 +1,17 @@
 """What `up` and `down` do about a stack of the same name that belongs to another Pulumi state."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 from contextlib import suppress
-
-import docker
 
 from topologies.docker.engine.labelled_stacks import LabelledStack, labelled_stacks
 from topologies.errors import InvalidInput, NotOurs
 from topologies.provision.lifecycle.confirmation import confirm
-from topologies.provision.lifecycle.recovery import StackState, open_engines
+from topologies.provision.lifecycle.recovery import Engines, StackState, open_engines
 from topologies.stack import kept
 from topologies.stack.other_state import adoption_cost, of_other_state
 from topologies.stack.spec_project import SpecStack
 from topologies.stack.stack_config import OWNER_KEY
 from topologies.stack.state_resources import own_resources
-
-Engines = Sequence[docker.DockerClient]
 
 
 def namesakes(engines: Engines, name: str) -> list[LabelledStack]:

@@ -1,7 +1,7 @@
 """Cleans up after a killed Pulumi, so that the next `up` or `down` can run. It respects the lock of a running Pulumi."""
 
 import contextlib
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -37,6 +37,8 @@ VOLUME_TYPE = "docker:index/volume:Volume"
 PROVIDER_TYPE = "pulumi:providers:docker"
 CREDENTIALS_TYPE = "pulumi-python:dynamic/redis:Credentials"
 
+Engines = Sequence[docker.DockerClient]
+
 
 @dataclass(frozen=True)
 class StackState:
@@ -67,7 +69,7 @@ class StackState:
 def parse_state(exported: Mapping[str, Any], absent_hosts: Collection[str] = (), prefix: str = "") -> StackState:
     """Read the output of `pulumi stack export`. A stack that was never up has no deployment.
 
-    `engines` and `volumes` are those of the stack whose resource names begin with `prefix`.
+    `engines`, `agent_engine` and `volumes` are those of the stack whose resource names begin with `prefix`.
     """
     host_provider = f"{prefix}{HOST_PROVIDER}"
     deployment = exported.get("deployment") or {}
@@ -90,7 +92,11 @@ def parse_state(exported: Mapping[str, Any], absent_hosts: Collection[str] = (),
         if name_of(resource).startswith(host_provider) and resource.get("urn") not in absent
     }
     ids = frozenset(str(resource["id"]) for resource in resources)
-    noted = [resource.get("inputs", {}).get("agent_engine") for resource in resources if resource.get("type") == CREDENTIALS_TYPE]
+    noted = [
+        resource.get("inputs", {}).get("agent_engine")
+        for resource in resources
+        if resource.get("type") == CREDENTIALS_TYPE and name_of(resource) == f"{prefix}credentials"
+    ]
     volumes = frozenset(
         (provider.removeprefix(host_provider), str(resource["id"]))
         for resource in resources
@@ -101,40 +107,58 @@ def parse_state(exported: Mapping[str, Any], absent_hosts: Collection[str] = (),
     return StackState(pending, ids, running, engines, absent, next(filter(None, noted), {}), volumes, objects, publishes)
 
 
-def recover(stack: Stack, yes: bool = False) -> StackState:
-    """Do all repairs that an update needs, on all hosts that answer; returns the state that it starts from.
-
-    Raises what `finish_interrupted` and `clear_unknown` raise.
-    """
-    is_certain = finish_interrupted(stack)
-    clear_unknown(open_engines(stack, _current_state(stack)), stack, is_certain=is_certain, yes=yes)
-    return _current_state(stack)
-
-
-def _current_state(stack: Stack) -> StackState:
+def state_of(stack: Stack) -> StackState:
+    """The stack's state. Decrypting it finds a wrong passphrase before anything changes."""
     return parse_state(stack.home.state, absent_hosts(stack.home), stack.resource_prefix)
 
 
-def finish_interrupted(stack: Stack) -> bool:
-    """Clear the locks, processes, pending operations and helpers of a killed run.
+def recover(stacks: Sequence[Stack], connect: Callable[[], Engines], yes: bool = False) -> Engines:
+    """Do all repairs that an update of these stacks needs, on the engines that `connect` finds; returns those.
+
+    The stacks share one Pulumi stack. Raises what `finish_interrupted` and `clear_unknown` raise.
+    """
+    is_certain = finish_interrupted(stacks)
+    engines = connect()
+    for stack in stacks:
+        remove_helpers(engines, stack)
+        clear_unknown(engines, stack, is_certain=is_certain, yes=yes)
+    return engines
+
+
+def finish_interrupted(stacks: Sequence[Stack]) -> bool:
+    """Clear the locks, processes and pending operations of a killed run, in the Pulumi stack that holds these stacks.
 
     Returns whether it is certain that no other Pulumi runs: in a remote backend, only a refresh shows that.
 
-    Raises Busy when another process changes the stack, Unreachable for a wrong passphrase or an unknown stack, and when the
+    Raises Busy when another process changes the stack, Unreachable for a wrong passphrase or an unknown stack, and when a
     backup agent is on another machine: Pulumi would take it for gone.
     """
-    home, prefix = stack.home, stack.resource_prefix
-    home.release_stale_locks(stack.name)
+    if not stacks:
+        return False
+    home = stacks[0].home
+    home.release_stale_locks(stacks[0].name)
     end_orphaned_plugins(home.workspace.folder)
-    before = _current_state(stack)
-    present = this_engine() if before.agent_engine else None
-    if reason := agent_elsewhere(stack.name, before.agent_engine, present, forgotten_hosts(home)):
+    for stack in stacks:
+        _require_agent_here(stack)
+    state = state_of(stacks[0])
+    if state.pending:
+        print(f"recover: an earlier run was interrupted ({', '.join(state.pending)}); reading what exists", flush=True)
+        refresh(home, ["--clear-pending-creates", *state.options])
+    return bool(state.pending) or home.workspace.backend_folder is not None
+
+
+def _require_agent_here(stack: Stack) -> None:
+    noted = state_of(stack).agent_engine
+    present = this_engine() if noted else None
+    if reason := agent_elsewhere(stack.name, noted, present, forgotten_hosts(stack.home)):
         raise Unreachable(reason)
-    state = finish_pending(home, before, prefix)
-    for client in open_engines(stack, state):
+
+
+def remove_helpers(engines: Engines, stack: Stack) -> None:
+    """Remove the short-lived containers that a killed run has left."""
+    for client in engines:
         for purpose in (VOLUME_READER, VOLUME_WRITER, PARAMETER_TRIAL):
             owned_objects.remove_abandoned(client, purpose, stack.name)
-    return bool(before.pending) or home.workspace.backend_folder is not None
 
 
 def require_same_machines(stack: Stack, state: StackState, hosts: Mapping[str, HostSpec]) -> None:
@@ -168,15 +192,6 @@ def open_engines(stack: Stack, state: StackState) -> list[docker.DockerClient]:
     return [docker_client(address) for address in addresses.values() or (LOCAL_HOST,)]
 
 
-def finish_pending(home: PulumiStack, state: StackState, prefix: str = "") -> StackState:
-    """Refresh the state if it has pending operations, and return the result."""
-    if not state.pending:
-        return state
-    print(f"recover: an earlier run was interrupted ({', '.join(state.pending)}); reading what exists", flush=True)
-    refresh(home, ["--clear-pending-creates", *state.options])
-    return parse_state(home.state, absent_hosts(home), prefix)
-
-
 def refresh(home: PulumiStack, options: Sequence[str]) -> None:
     """Run `pulumi refresh`, showing only problems. Raises the reason if it fails."""
     arguments = ["refresh", "--yes", "--skip-preview", "--non-interactive", "--suppress-outputs", *options]
@@ -184,8 +199,8 @@ def refresh(home: PulumiStack, options: Sequence[str]) -> None:
         raise KeyboardInterrupt
 
 
-def volumes_of(clients: Iterable[docker.DockerClient], stack: Stack, owner: str | None = None) -> tuple[str, ...]:
+def volumes_of(clients: Iterable[docker.DockerClient], stack: Stack) -> tuple[str, ...]:
     """Names of the stack's volumes on these engines."""
-    wanted = labels_of(stack, owner)
+    wanted = labels_of(stack)
     found = (volume for client in clients for volume in client.api.volumes(filters=wanted).get("Volumes") or ())
     return tuple(sorted({volume["Name"] for volume in found}))

@@ -1,21 +1,18 @@
-"""Takes a stack down: repairs after an interrupted run, then `pulumi destroy`. Data volumes stay unless they are given up."""
+"""Takes stacks down: repairs after an interrupted run, then `pulumi destroy`. Data volumes stay unless they are given up."""
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from contextlib import ExitStack
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from functools import partial
 from itertools import product
 from typing import Any, Literal
 
-import docker
 from docker.errors import APIError, NotFound
 
 from topologies.docker.containers.forwarders import find_forwarders, has_config_volume
 from topologies.docker.containers.node_containers import Containers
-from topologies.docker.engine.docker_client import docker_client, is_without_engine, use_no_certificates
-from topologies.docker.engine.engine_affinity import follow_stacks, forget_engine
+from topologies.docker.engine.docker_client import is_without_engine
+from topologies.docker.engine.engine_affinity import forget_engine
 from topologies.docker.network.remove_network import NetworkInUse, remove_network
-from topologies.docker.state.state_guard import StateGuard, require_current_state
+from topologies.docker.state.state_guard import require_current_state
 from topologies.docker.volumes.data_volumes import delete_volume
 from topologies.errors import CheckFailed, ExitCode, ToolkitError, Unreachable, UsageError
 from topologies.health.observing.observation import Observation, observe_fleet
@@ -24,16 +21,14 @@ from topologies.migration.release import give_up, require_complete_source
 from topologies.operations.converge.data_files import may_hide_changes, save_changes
 from topologies.operations.converge.restart_order import accepts_loss, data_in_memory_only, newer_replicas
 from topologies.operations.converge.temporary_replicas import temporary_primaries
-from topologies.provision.lifecycle.bring_up import take_over_settings
 from topologies.provision.lifecycle.confirmation import confirm, describe, has_yes
-from topologies.provision.lifecycle.other_owners import namesakes, require_own
-from topologies.provision.lifecycle.program_stacks import created_by_program
+from topologies.provision.lifecycle.deployment import Deployment, locked
+from topologies.provision.lifecycle.other_owners import namesakes
 from topologies.provision.lifecycle.recovery import (
     CREDENTIALS_TYPE,
-    StackState,
+    Engines,
     finish_interrupted,
-    open_engines,
-    parse_state,
+    remove_helpers,
     volumes_of,
 )
 from topologies.provision.lifecycle.unknown_objects import (
@@ -45,18 +40,11 @@ from topologies.provision.lifecycle.unknown_objects import (
     require_files,
 )
 from topologies.provision.lifecycle.unlabelled_volumes import require_none_left, unlabelled_volumes
-from topologies.provision.lifecycle.update_progress import run_update, run_with_pulumi_output
 from topologies.remedies import Advice, Message, Remedy, advised, joined
 from topologies.servers.node_connections import Fleet
 from topologies.stack import kept
-from topologies.stack.absent_hosts import absent_hosts
 from topologies.stack.deployed_spec import deployed_spec
-from topologies.stack.lock import UPDATE
-from topologies.stack.program_project import ProgramProject
-from topologies.stack.program_state import choose
 from topologies.stack.pulumi_cli.failures import NoStack
-from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
-from topologies.stack.spec_project import SpecStack
 from topologies.stack.stack import Stack
 from topologies.stack.state_resources import own_resources
 
@@ -68,49 +56,52 @@ LEAVE_NOTHING = ("pulumi:providers:", CREDENTIALS_TYPE)
 """Types of resources that exist in the state alone."""
 
 
-def take_down(stack: SpecStack, data: Data, options: Sequence[str] = (), dry_run: bool = False) -> int:
+def take_down(deployment: Deployment, data: Data, options: Sequence[str] = (), dry_run: bool = False) -> int:
     """Run `pulumi destroy` with `options` on the user's terminal; returns one of our exit codes.
 
-    Raises Busy while another process changes the stack, NotOurs if it belongs to another Pulumi state, UsageError if data
+    Raises Busy while another process changes a stack, NotOurs if it belongs to another Pulumi state, UsageError if data
     that is to be kept would be lost, and CheckFailed if data that is to be deleted is left.
     """
-    with stack.locks.hold(UPDATE):
-        is_known = stack.home.exists()
-        if is_known:
+    is_preview = dry_run or PREVIEW_ONLY in options
+    stacks = deployment.stacks_to_destroy()
+    with locked(stacks):
+        is_known = deployment.is_in_backend()
+        for stack in stacks if is_known else ():
             require_current_state(stack)
-            take_over_settings(stack, _report)
-        engines = _engines_before(stack, is_known)
-        if not (is_known and own_resources(stack.home.export(), stack.name)):
-            require_own(stack, engines)
-        if not is_known:
-            stack.require_declared()
-        _require_no_forwarder(engines, stack.name)
-        is_preview = dry_run or PREVIEW_ONLY in options
-        _confirm({stack: None}, engines, data, is_preview or has_yes(options), dry_run)
+            for line in stack.take_over_settings():
+                _report(line)
+            _require_unprotected(stack)
+        engines = deployment.engines_to_destroy(is_known)
+        for stack in stacks:
+            _require_no_forwarder(engines, stack.name)
+        _confirm(stacks, engines, data, is_preview or has_yes(options), dry_run)
         if dry_run:
             return ExitCode.OK
+        code: int = ExitCode.OK
         if is_known:
-            if (code := _destroy_stack(stack, engines, data, options)) != ExitCode.OK:
-                return code
+            code = _destroy(deployment, stacks, engines, data, options)
         elif not is_preview:
-            if data == "delete":
-                require_complete_source(stack.name)
-            _report(f"the backend has no stack {stack}")
-            # A stack that was removed from the backend alone has left its containers and network.
-            _remove(stack, objects_of(engines, stack), data, is_certain=True)
-        if not is_preview:
-            _handle_volumes(engines, stack, data, Remedy.DELETE_DATA(stack))
-            if data == "delete":
-                require_none_left(engines, [stack.name])
+            _remove_without_state(stacks, engines, data)
+        if code != ExitCode.OK or is_preview:
+            return code
+        for stack in stacks:
+            _handle_volumes(engines, stack, data, deployment.advice(Remedy.DELETE_DATA))
+        if data == "delete":
+            require_none_left(engines, [stack.name for stack in stacks])
+            if not stacks:
+                _report("no data volume of this program was found")
     return ExitCode.OK
 
 
-def _engines_before(stack: SpecStack, is_known: bool) -> list[docker.DockerClient]:
-    """The stack's engines by its state as it is. Nothing is repaired yet, because a repair may remove containers."""
-    return open_engines(stack, parse_state(stack.home.export(), absent_hosts(stack.home)) if is_known else StackState())
+def _require_unprotected(stack: Stack) -> None:
+    if any(resource.get("protect") for resource in own_resources(stack.home.export(), stack.name)):
+        raise UsageError(
+            f"stack {stack} is protected, so nothing was changed",
+            Remedy.UP(stack, when="to lift the protection", first="remove `protect=True` from your program, if it has that"),
+        )
 
 
-def _require_no_forwarder(engines: Sequence[docker.DockerClient], stack: str) -> None:
+def _require_no_forwarder(engines: Engines, stack: str) -> None:
     """Raise UsageError if a Compose project mounts the stack's configuration volume, which Docker would refuse to remove."""
     forwarders = [forwarder for client in engines for forwarder in find_forwarders(client, stack)]
     if names := [forwarder["Name"].lstrip("/") for forwarder in forwarders if has_config_volume(forwarder)]:
@@ -120,25 +111,45 @@ def _require_no_forwarder(engines: Sequence[docker.DockerClient], stack: str) ->
         )
 
 
-def _destroy_stack(stack: SpecStack, engines: Sequence[docker.DockerClient], data: Data, options: Sequence[str]) -> int:
-    home = stack.home
-    is_certain = finish_interrupted(stack)
-    if not parse_state(home.export(), absent_hosts(home)).engines:
-        use_no_certificates()
-    before = {name for name in volumes_of(engines, stack) if not name.endswith(CONFIG_VOLUME_END)}
-    require_complete_source(stack.name)
+def _destroy(deployment: Deployment, stacks: Sequence[Stack], engines: Engines, data: Data, options: Sequence[str]) -> int:
+    """Check every stack, and only then remove anything."""
+    delete = deployment.advice(Remedy.DELETE_DATA)
+    is_certain = finish_interrupted(stacks)
+    for stack in stacks:
+        remove_helpers(engines, stack)
+        require_complete_source(stack.name)
+        if data == "keep":
+            _require_files(stack, delete)
+    before = _data_volumes(engines, stacks)
     if data == "keep":
-        _require_files(stack, Remedy.DELETE_DATA(stack))
-        kept.keep(home)  # the destroy does that too, but not for a state of an earlier release
-    if PREVIEW_ONLY not in options:
+        kept.keep(deployment.home)  # the destroy does that too, but not for a state of an earlier release
+    for stack in () if PREVIEW_ONLY in options else stacks:
         _remove(stack, import_unknown(engines, stack).leftovers, data, is_certain)
-    again = Remedy.DELETE_DATA(stack) if data == "delete" else Remedy.DOWN(stack)
-    code = _destroy(partial(run_update, home, _destroy_arguments(options), _report, again), home, engines, {stack: None})
+    again = delete if data == "delete" else deployment.advice(Remedy.DOWN)
+    try:
+        code = deployment.destroy(_destroy_arguments(options), _report, again)
+    except ToolkitError:
+        if not _is_down_but_for_networks(deployment.home.export(), engines, stacks):
+            raise
+        code = ExitCode.OK
     if code == ExitCode.INTERRUPTED:
         _report(f"interrupted; `{again.command()}` continues from here")
-    elif data == "keep" and (gone := sorted(before - {*volumes_of(engines, stack)})):
-        _report(f"deleted the volumes {', '.join(gone)}, because data.on_destroy is delete")
+    elif data == "keep" and (gone := before - _data_volumes(engines, stacks)):
+        _report(f"deleted the volumes {', '.join(sorted(gone))}, because data.on_destroy is delete")
     return code
+
+
+def _data_volumes(engines: Engines, stacks: Sequence[Stack]) -> set[str]:
+    return {name for stack in stacks for name in volumes_of(engines, stack) if not name.endswith(CONFIG_VOLUME_END)}
+
+
+def _remove_without_state(stacks: Sequence[Stack], engines: Engines, data: Data) -> None:
+    """A stack that was removed from the backend alone has left its containers and network."""
+    for stack in stacks:
+        if data == "delete":
+            require_complete_source(stack.name)
+        _report(f"the backend has no stack {stack}")
+        _remove(stack, objects_of(engines, stack), data, is_certain=True)
 
 
 def _remove(stack: Stack, leftovers: Sequence[StackObject], data: Data, is_certain: bool) -> None:
@@ -148,11 +159,9 @@ def _remove(stack: Stack, leftovers: Sequence[StackObject], data: Data, is_certa
     remove_leftovers(stack, leftovers, is_certain)
 
 
-def _confirm(
-    owners: Mapping[Stack, str | None], engines: Sequence[docker.DockerClient], data: Data, yes: bool, dry_run: bool
-) -> None:
+def _confirm(stacks: Sequence[Stack], engines: Engines, data: Data, yes: bool, dry_run: bool) -> None:
     """Name the stacks whose data is deleted, and ask at a terminal. A dry run names the other stacks, too."""
-    present = [stack for stack, owner in owners.items() if volumes_of(engines, stack, owner)]
+    present = [stack for stack in stacks if volumes_of(engines, stack)]
     losing = [stack for stack in present if data == "delete" or _deletes_on_destroy(stack)]
     if dry_run:
         for stack in present:
@@ -170,92 +179,11 @@ def _deletes_on_destroy(stack: Stack) -> bool:
     return deployed is not None and deployed.data.on_destroy == "delete"
 
 
-def take_down_program(
-    project: ProgramProject, data: Data, options: Sequence[str] = (), name: str | None = None, dry_run: bool = False
-) -> int:
-    """Take down everything in a user's Pulumi program. Raises UsageError if `name` is given and is not its only stack."""
-    home = project.home
-    created = created_by_program(home, home.export())
-    follow_stacks(created.owners)
-    if name is not None and [choose(name, {stack: {} for stack in created.owners})] != [*created.owners]:
-        raise UsageError(
-            f"this removes everything that the Pulumi program declares, so leave --stack {name} out; to remove one stack, "
-            "change the program and run `pulumi up`"
-        )
-    _require_unprotected(home, created.owners)
-    if created.owners and data == "keep":  # the checks for data that would be lost log in to the nodes
-        home.unlock()
-    owners: dict[Stack, str] = {project.by_full_name(stack): owner for stack, owner in created.owners.items()}
-    with ExitStack() as locks:
-        for stack in owners:
-            locks.enter_context(stack.locks.hold(UPDATE))
-        engines = [docker_client(address) for address in created.engines]
-        for stack in owners:
-            _require_no_forwarder(engines, stack.name)
-        _confirm(owners, engines, data, PREVIEW_ONLY in options or has_yes(options), dry_run)
-        return ExitCode.OK if dry_run else _destroy_program(project, owners, engines, data, options)
-
-
-def _require_unprotected(home: PulumiStack, stacks: Iterable[str]) -> None:
-    for stack in stacks:
-        if any(resource.get("protect") for resource in own_resources(home.export(), stack)):
-            raise UsageError(
-                f"stack {stack} is protected, so nothing was changed",
-                Remedy.UP(stack, when="to lift the protection", first="remove `protect=True` from your program"),
-            )
-
-
-def _destroy_program(
-    project: ProgramProject,
-    owners: Mapping[Stack, str],
-    engines: Sequence[docker.DockerClient],
-    data: Data,
-    options: Sequence[str],
-) -> int:
-    home = project.home
-    where = ("--project", str(project.folder), "--pulumi-stack", str(home.name))
-    delete = Remedy.DELETE_DATA(None, *where)
-    again = delete if data == "delete" else Remedy.DOWN(None, *where)
-    for stack, owner in owners.items():
-        StateGuard(home, stack.name, owner, engines).require_current()
-        require_complete_source(stack.name)
-        if data == "keep":
-            _require_files(stack, delete)
-    if data == "keep":
-        kept.keep(home)
-    if PREVIEW_ONLY not in options:
-        is_certain = home.workspace.backend_folder is not None
-        for stack, owner in owners.items():
-            _remove(stack, import_unknown(engines, stack, owner).leftovers, data, is_certain)
-    code = _destroy(partial(run_with_pulumi_output, home, _destroy_arguments(options), again), home, engines, owners)
-    if code != ExitCode.OK or PREVIEW_ONLY in options:
-        return code
-    for stack, owner in owners.items():
-        _handle_volumes(engines, stack, data, delete, owner)
-    if data == "delete":
-        require_none_left(engines, [stack.name for stack in owners])
-        if not owners:
-            print("down: no data volume of this program was found")
-    return code
-
-
 def _destroy_arguments(options: Sequence[str]) -> list[str]:
     """We have asked the user already. Pulumi refuses `--yes` for a mere preview."""
     if PREVIEW_ONLY in options:
         return ["destroy", *(option for option in options if not has_yes([option]))]
     return ["destroy", "--yes", *options]
-
-
-def _destroy(
-    run: Callable[[], int], home: PulumiStack, engines: Sequence[docker.DockerClient], owners: Mapping[Stack, str | None]
-) -> int:
-    """Run `pulumi destroy`. A network that Docker refuses to remove does not count as a failure."""
-    try:
-        return run()
-    except ToolkitError:
-        if _is_down_but_for_networks(home.export(), engines, owners):
-            return ExitCode.OK
-        raise
 
 
 def remaining_networks(exported: Mapping[str, Any]) -> set[str]:
@@ -265,17 +193,15 @@ def remaining_networks(exported: Mapping[str, Any]) -> set[str]:
     return {one["id"] for one in left} if all(one["type"] == NETWORK_TYPE for one in left) else set()
 
 
-def _is_down_but_for_networks(
-    exported: Mapping[str, Any], engines: Sequence[docker.DockerClient], owners: Mapping[Stack, str | None]
-) -> bool:
+def _is_down_but_for_networks(exported: Mapping[str, Any], engines: Engines, stacks: Sequence[Stack]) -> bool:
     """Whether a `pulumi destroy` that failed has left only networks of these stacks that Docker refuses to remove; says why.
 
     They stay in the state, so the next `up` uses them again.
     """
     left = remaining_networks(exported)
     refusals: dict[str, NetworkInUse] = {}
-    for client, (stack, owner) in product(engines, owners.items()):
-        for network in client.api.networks(filters=labels_of(stack, owner)):
+    for client, stack in product(engines, stacks):
+        for network in client.api.networks(filters=labels_of(stack)):
             try:
                 if network["Id"] in left:
                     remove_network(client, network["Id"])
@@ -309,7 +235,7 @@ def _require_files(stack: Stack, give_up: Advice) -> None:
     give_up = replace(give_up, when="if nobody needs it")
     try:
         access = stack.access()
-    except (Unreachable, UsageError):  # its first `up` did not end
+    except Unreachable, UsageError:  # its first `up` did not end
         return
     if accepts_loss(access.inventory):
         return
@@ -359,20 +285,18 @@ def _hidden_in_silence(containers: Containers, observation: Observation) -> Mess
     )
 
 
-def _handle_volumes(
-    engines: Sequence[docker.DockerClient], stack: Stack, data: Data, delete: Advice, owner: str | None = None
-) -> None:
+def _handle_volumes(engines: Engines, stack: Stack, data: Data, delete: Advice) -> None:
     """Delete the stack's volumes, or say which ones stay, and that the command `delete` removes them.
 
     Without any, end a migration into the stack.
     """
-    names = volumes_of(engines, stack, owner)
+    names = volumes_of(engines, stack)
     unlabelled = [name for client in engines for name in unlabelled_volumes(client, stack.name)]
     if data == "keep" and (left := sorted({*names, *unlabelled})):
         print(f"down: kept the volumes {', '.join(left)}; `{Remedy.UP(stack).command()}` uses them again")
         print(f"down: to delete them: {delete.command()}")
         return
-    for client, name in [(one, name) for one in engines for name in volumes_of([one], stack, owner)]:
+    for client, name in [(one, name) for one in engines for name in volumes_of([one], stack)]:
         try:
             if left_at := delete_volume(client, name):
                 _report(f"{left_at} was not found; if its disk is not mounted, the files are still there")
@@ -388,7 +312,7 @@ def _handle_volumes(
         elif not (names or unlabelled):
             _report(f"no data volume of stack {stack} is left")
         kept.forget(stack.home, stack.name)
-        forget_engine(stack.name, owner or stack.owner)
+        forget_engine(stack.name, stack.owner)
     _end_migration(stack.name)
 
 

@@ -67,31 +67,31 @@ class Unknown:
         return [leftover for leftover in self.leftovers if leftover.is_running]
 
 
-def labels_of(stack: Stack, owner: str | None = None) -> dict[str, list[str]]:
-    """Docker's filter for the objects of this stack in this backend, or of another `owner`."""
-    return {"label": [f"{LABEL_PREFIX}.stack={stack}", f"{LABEL_PREFIX}.owner={owner or stack.owner}"]}
+def labels_of(stack: Stack) -> dict[str, list[str]]:
+    """Docker's filter for the objects of this stack in this backend."""
+    return {"label": [f"{LABEL_PREFIX}.stack={stack}", f"{LABEL_PREFIX}.owner={stack.owner}"]}
 
 
-def objects_of(engines: Engines, stack: Stack, owner: str | None = None) -> list[StackObject]:
+def objects_of(engines: Engines, stack: Stack) -> list[StackObject]:
     """The containers of a stack, followed by the networks that they use.
 
     Without temporary replicas: they are never in the state, may hold a shard's only copy, and leave with the next `up`.
     """
     found = set()  # every host lists an overlay network
     for client in engines:
-        for entry in client.api.containers(all=True, filters=labels_of(stack, owner)):
+        for entry in client.api.containers(all=True, filters=labels_of(stack)):
             labels = entry.get("Labels") or {}
             if TEMPORARY_REPLICA not in labels:
                 name, shard = entry["Names"][0].lstrip("/"), int(labels.get(SHARD_LABEL, 0))
                 found.add(StackObject("container", entry["Id"], name, client, entry["State"], shard))
-        for entry in client.api.networks(filters=labels_of(stack, owner)):
+        for entry in client.api.networks(filters=labels_of(stack)):
             found.add(StackObject("network", entry["Id"], entry["Name"], client))
     return sorted(found, key=lambda stack_object: (stack_object.kind != "container", stack_object.name))
 
 
-def find_unknown(engines: Engines, stack: Stack, owner: str | None = None) -> Unknown:
+def find_unknown(engines: Engines, stack: Stack) -> Unknown:
     """Compare the stack's objects with its state. They are listed first, so that the state has those of a finished update."""
-    found = objects_of(engines, stack, owner)
+    found = objects_of(engines, stack)
     state = stack.home.export()
     missing = _missing_in(state, found)
     if not missing:
@@ -128,9 +128,9 @@ def describe_unknown(unknown: Unknown) -> Iterator[str]:
         yield f"would remove {_names(unknown.leftovers)}, which Pulumi's state lacks; data volumes stay"
 
 
-def import_unknown(engines: Engines, stack: Stack, owner: str | None = None) -> Unknown:
+def import_unknown(engines: Engines, stack: Stack) -> Unknown:
     """Import the containers that the state has a place for. That changes nothing on the Docker hosts."""
-    unknown = find_unknown(engines, stack, owner)
+    unknown = find_unknown(engines, stack)
     if unknown.importable:
         stack.home.import_state(unknown.state)
         print(f"recover: imported {_names(unknown.importable)} into Pulumi's state, without a restart", flush=True)
@@ -149,12 +149,12 @@ def require_no_duplicates(stack: Stack, unknown: Unknown) -> None:
     )
 
 
-def clear_unknown(engines: Engines, stack: Stack, *, is_certain: bool, yes: bool, owner: str | None = None) -> None:
+def clear_unknown(engines: Engines, stack: Stack, *, is_certain: bool, yes: bool) -> None:
     """Prepare for an update: import what the state has a place for, and remove the rest. Raises CheckFailed and Declined.
 
     Running nodes are removed only if the state has lost their stack, and at a terminal the user is asked first.
     """
-    unknown = import_unknown(engines, stack, owner)
+    unknown = import_unknown(engines, stack)
     require_no_duplicates(stack, unknown)
     require_files(stack, unknown.leftovers)
     if unknown.running_leftovers and is_certain:

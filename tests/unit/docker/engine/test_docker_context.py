@@ -3,6 +3,7 @@
 import os
 import shlex
 from pathlib import Path
+from types import SimpleNamespace
 from unittest.mock import patch
 
 import pytest
@@ -11,7 +12,7 @@ from tests.docker_config import add_context, configure
 from topologies.docker.engine import docker_context, engine_affinity
 from topologies.docker.engine.docker_client import address_of
 from topologies.docker.engine.docker_context import DEFAULT_ADDRESS, use_docker_context
-from topologies.docker.engine.engine_affinity import follow_stacks, forget_engine, record_engine
+from topologies.docker.engine.engine_affinity import forget_engine, on_its_engine, record_engine
 from topologies.errors import InvalidInput, Unreachable
 from topologies.provision.resources import provider_engine
 from topologies.spec.fields.stack import Spec
@@ -51,7 +52,7 @@ def deploy(**variables):
 
 def engine_of_command(owner="owner"):
     use_docker_context()
-    follow_stacks({"shop": owner})
+    on_its_engine(SimpleNamespace(name="shop", owner=owner))
     return os.environ["DOCKER_HOST"]
 
 
