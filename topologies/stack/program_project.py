@@ -233,7 +233,7 @@ class SavedStack(ProgramStack):
 
     @cached_property
     def locks(self) -> Locks:
-        return Locks(self.name, announce=self._announce)
+        return Locks(self.name, announce=self._announce, stack=self)
 
     def _may_have_spreaders(self) -> bool:
         return True

@@ -160,7 +160,7 @@ class Stack(ABC):
 
     @cached_property
     def locks(self) -> Locks:
-        return Locks(self.name, self.home, self._announce)
+        return Locks(self.name, self.home, self._announce, stack=self)
 
     def _announce(self) -> AbstractContextManager[None]:
         """Keep the stack's spreaders from moving primaries. A stack that is not up has none that could."""
