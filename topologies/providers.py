@@ -17,6 +17,7 @@ from pulumi.dynamic import CheckFailure, CheckResult, CreateResult, DiffResult, 
 from topologies.errors import CheckFailed, InvalidInput
 from topologies.remedies import Message
 from topologies.stack.consent import has_consent, with_consent
+from topologies.stack.earlier_releases import completed
 from topologies.stack.other_state import of_former_name
 from topologies.stack.pulumi_cli.failure_log import record
 from topologies.stack.pulumi_cli.provider_errors import use_plain_errors
@@ -97,13 +98,13 @@ class CredentialsProvider(_Provider):
         return CheckResult(_news, failures)
 
     def create(self, props: dict[str, Any]) -> CreateResult:
-        return CreateResult(id_="credentials", outs=_credentials(props, _kept(props)))
+        return CreateResult(id_="credentials", outs=outputs_for(props, _kept(props)))
 
     def diff(self, _id: str, _olds: dict[str, Any], _news: dict[str, Any]) -> DiffResult:
-        return DiffResult(changes=have_passwords_changed(_news, _olds))
+        return DiffResult(changes=have_passwords_changed(_news, completed(_olds)))
 
     def update(self, _id: str, _olds: dict[str, Any], _news: dict[str, Any]) -> UpdateResult:
-        return UpdateResult(outs=_credentials(_news, _olds))
+        return UpdateResult(outs=outputs_for(_news, completed(_olds)))
 
 
 def _load_early(is_new: bool) -> None:
@@ -114,14 +115,9 @@ def _load_early(is_new: bool) -> None:
         importlib.import_module(module)
 
 
-def _credentials(props: dict[str, Any], known: dict[str, Any]) -> dict[str, Any]:
-    return outputs_for(props, known)
-
-
 def _kept(props: dict[str, Any]) -> dict[str, Any]:
     """Outputs from before the stack went down; see `stack/kept.py`."""
-    outputs: dict[str, Any] = json.loads(props.get("kept") or "{}")
-    return outputs
+    return completed(json.loads(props.get("kept") or "{}"))
 
 
 def _home(name: str | None) -> PulumiStack:
@@ -168,10 +164,10 @@ class CertificatesProvider(_Provider):
         return CreateResult(id_="certificates", outs=renewed(props, _kept(props)))
 
     def diff(self, _id: str, _olds: dict[str, Any], _news: dict[str, Any]) -> DiffResult:
-        return DiffResult(changes=have_certificates_changed(_news, _olds))
+        return DiffResult(changes=have_certificates_changed(_news, completed(_olds)))
 
     def update(self, _id: str, _olds: dict[str, Any], _news: dict[str, Any]) -> UpdateResult:
-        return UpdateResult(outs=renewed(_news, _olds))
+        return UpdateResult(outs=renewed(_news, completed(_olds)))
 
 
 class BusCertificateProvider(_Provider):

@@ -63,9 +63,7 @@ def has_changed(props: Mapping[str, Any], known: Mapping[str, Any]) -> bool:
 def _own_authorities(stack: str, rotation: Mapping[str, Any] | None, known: Mapping[str, Any]) -> dict[str, Authority]:
     """The authorities that `up` has made for the stack, by generation. The first one signs, all are trusted."""
     signing = known.get("authority") or {}
-    stored = known.get("authorities") or ({FIRST: signing} if signing.get("key") else {})
-    # Pulumi passes every number as a float, and releases up to 0.3 could store a generation in that form.
-    kept = {generation.removesuffix(".0"): authority for generation, authority in stored.items()}
+    kept = known.get("authorities") or {}
     if not kept or not is_valid(load(signing["certificates"])):
         # Clients may trust a successor already, whose turn was missed.
         valid = [(generation, Authority(**one)) for generation, one in kept.items() if is_valid(load(one["certificates"]))]

@@ -55,7 +55,7 @@ def credentials(
 ) -> dict[str, Any]:
     """The passwords in use by user, all valid ones by generation (both secret), and their non-secret metadata (`logins`).
 
-    `known` is what this function returned for the last update; releases without rotation returned `passwords` alone.
+    `known` is what this function returned for the last update.
     Raises InvalidInput for an own password that is neither known nor given.
     """
     now = datetime.now(UTC)
@@ -104,11 +104,11 @@ def with_server_hashes(logins: Mapping[str, Any] | None, passwords: Mapping[str,
 
 
 def _known(known: Mapping[str, Any], user: str) -> _Passwords | None:
-    """The passwords of a user after the last update. The only password of an earlier release is generation 1."""
+    """The passwords of a user after the last update."""
     if user not in known.get("passwords", {}):
         return None
     in_use = known["passwords"][user]
-    valid = {int(number): one for number, one in ((known.get("valid") or {}).get(user) or {"1": in_use}).items()}
+    valid = {int(number): one for number, one in known["valid"][user].items()}
     expires = (known.get("logins") or {}).get(user, {}).get("expires", {})
     return _Passwords(
         valid,

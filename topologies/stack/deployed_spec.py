@@ -11,6 +11,7 @@ from topologies.spec.fields.stack import Spec
 from topologies.spec.overrides import apply_overrides
 from topologies.spec.stored import stored_spec
 from topologies.spec.yaml_reader import YamlDocument
+from topologies.stack.earlier_releases import completed
 from topologies.stack.kept import CONVERGENCE_TYPE, CREDENTIALS_TYPE
 from topologies.stack.state_resources import State, inputs_of, outputs_of, own_resources
 
@@ -31,12 +32,11 @@ def deployed_spec(state: State, stack: str, changes: Mapping[str, str] | None = 
     An `up` that was interrupted counts: going back to the spec before it would remove the nodes and users that it has added.
     """
     resources = own_resources(state, stack)
-    if text := inputs_of(resources, CREDENTIALS_TYPE).get("spec"):
-        spec = stored_spec(json.loads(text))
-    elif inventory := outputs_of(resources, CONVERGENCE_TYPE).get("inventory"):  # of an earlier release
-        spec = stored_spec({"topology": inventory["topology"], **inventory["spec"]})
-    else:
+    inventory = outputs_of(resources, CONVERGENCE_TYPE).get("inventory")
+    text = completed({**inputs_of(resources, CREDENTIALS_TYPE), "inventory": inventory}).get("spec")
+    if not text:
         return None
+    spec = stored_spec(json.loads(text))
     document = YamlDocument(spec.as_data())
     apply_overrides(document, changes or {})
     return stored_spec(document.data)

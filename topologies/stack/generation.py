@@ -20,9 +20,8 @@ class Generation:
         return f"{self.number}-{self.branch}"
 
     @classmethod
-    def parse(cls, text: str | None) -> "Generation":
-        """Parse a stored generation. States of earlier releases store none, and get generation 0."""
-        number, _, branch = (text or "0").partition("-")
+    def parse(cls, text: str) -> "Generation":
+        number, _, branch = text.partition("-")
         return cls(int(number), branch)
 
     def is_behind(self, on_hosts: Collection["Generation"]) -> bool:

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
 
+from topologies.stack.earlier_releases import completed
 from topologies.stack.generation import Generation
 from topologies.stack.kept import CONVERGENCE_TYPE, CREDENTIALS_TYPE
 from topologies.stack.program_state import COMPONENT_TYPE
@@ -59,7 +60,7 @@ class StateCopy:
 
     @property
     def generation(self) -> Generation:
-        return Generation.parse(inputs_of(self.resources, CREDENTIALS_TYPE).get("generation"))
+        return Generation.parse(completed(inputs_of(self.resources, CREDENTIALS_TYPE))["generation"])
 
     @property
     def written(self) -> datetime:

@@ -92,8 +92,8 @@ def test_a_company_s_authority_that_has_expired_can_be_replaced_at_once(tmp_path
     assert renewed(props, state)["ca"] == new.pem
 
 
-@pytest.mark.parametrize("stored_as", ["7", "7.0"])
-def test_a_stack_that_is_created_after_a_rotation_keeps_its_authority(stored_as):
+def test_a_stack_that_is_created_after_a_rotation_keeps_its_authority():
     inputs = {"stack": "shop", "names": {"node-1": ["10.0.0.1"]}, "rotation": {"ca": {"generation": 7.0, "phase": "done"}}}
     first = renewed(inputs, {})
-    assert renewed(inputs, {**first, "authorities": {stored_as: first["authorities"]["7"]}}) == first
+    assert list(first["authorities"]) == ["7"]
+    assert renewed(inputs, first) == first

@@ -9,6 +9,7 @@ from topologies.errors import InvalidInput
 from topologies.security.generations import Generations, next_generations
 from topologies.security.password_generations import credentials, is_current, password_hash
 from topologies.security.rotation_phases import Rotation, Rotations, parse
+from topologies.stack.earlier_releases import completed
 
 NOW = datetime(2026, 12, 18, tzinfo=UTC)
 
@@ -54,7 +55,7 @@ def test_a_damaged_setting_is_refused_with_the_way_out() -> None:
 
 
 def test_the_passwords_of_an_earlier_release_stay_until_they_are_rotated() -> None:
-    earlier = {"users": ["app", "admin"], "passwords": {"app": "first", "admin": "a"}}
+    earlier = completed({"users": ["app", "admin"], "passwords": {"app": "first", "admin": "a"}})
     assert not is_current(["admin", "app"], {}, earlier), "previews take an output that is missing for unknown"
     known = credentials(["admin", "app"], {}, earlier)
     assert known["passwords"] == earlier["passwords"]
