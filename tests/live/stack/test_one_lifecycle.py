@@ -45,7 +45,16 @@ def test_the_name_of_a_host_is_not_given_to_another_machine(tmp_path):
             assert machines.names("d", "container", "--all") == [], told
             assert refused.returncode == ExitCode.MISSED, told
             assert "host b is another machine now" in refused.stderr, told
+        plain = program.attempt("pulumi", "up", "--yes", "--skip-preview", "--non-interactive")
+        assert "host b is another machine now" in plain.stdout + plain.stderr
+        assert machines.names("d", "container", "--all") == []
         assert machines.docker("b", "ps", "--quiet") == before
+
+        declare(program, **fields)
+        program.run("redis-topologies", "up", "--skip-preview")
+        assert machines.docker("b", "ps", "--quiet") == before
+        program.run("redis-topologies", "down", "--data", "delete", "--skip-preview")
+        assert [machines.names(host, "volume") for host in HOSTS] == [[], [], []]
 
 
 def test_a_stack_whose_state_and_passphrase_are_lost_is_adopted_with_its_data(tmp_path):

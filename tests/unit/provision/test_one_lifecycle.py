@@ -10,6 +10,7 @@ from topologies.errors import CheckFailed, ExitCode, Unreachable
 from topologies.provision.lifecycle import bring_up, preview, recovery, update_hosts
 from topologies.provision.lifecycle.program_deployment import ProgramDeployment
 from topologies.provision.lifecycle.spec_deployment import SpecDeployment
+from topologies.provision.preflight import same_machines
 from topologies.spec.fields.stack import Spec
 from topologies.stack.absent_hosts import absent_hosts
 from topologies.stack.program_project import ProgramProject, ProgramStack
@@ -17,7 +18,6 @@ from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.stack.spec_project import SpecStack
 
 NAME = "shop-prod-cache"
-pytestmark = pytest.mark.parametrize("command", [bring_up.bring_up, preview.preview])
 
 
 def with_first_host(address):
@@ -59,7 +59,7 @@ def moved_to(request, monkeypatch, tmp_path):
     monkeypatch.setattr(StateGuard, "of", lambda _: SimpleNamespace(require_current=lambda: None, is_saved=lambda: True))
     monkeypatch.setattr(update_hosts, "await_leader", lambda _: None)
     monkeypatch.setattr(update_hosts, "clients_or_errors", clients)
-    monkeypatch.setattr(recovery, "docker_client", client)
+    monkeypatch.setattr(same_machines, "docker_client", client)
     monkeypatch.setattr(bring_up, "recover", lambda *_: [])
     monkeypatch.setattr(bring_up, "clean_former_places", lambda *_: None)
     for module in (bring_up, preview):
@@ -77,6 +77,7 @@ def moved_to(request, monkeypatch, tmp_path):
     return make
 
 
+@pytest.mark.parametrize("command", [bring_up.bring_up, preview.preview])
 @pytest.mark.parametrize(("declared", "left_out"), [("ssh://same", set()), ("ssh://old", {"a"})])
 def test_a_silent_host_is_left_out_unless_it_has_another_address_by_now(declared, left_out, command, moved_to):
     deployment = moved_to(declared)
@@ -84,8 +85,8 @@ def test_a_silent_host_is_left_out_unless_it_has_another_address_by_now(declared
     assert (absent_hosts(deployment.home), deployment.runs) == (left_out, ["pulumi"])
 
 
-def test_the_name_of_a_host_is_not_given_to_another_machine(command, moved_to):
+def test_the_name_of_a_host_is_not_given_to_another_machine(moved_to):
     deployment = moved_to("ssh://another")
     with pytest.raises(CheckFailed, match="host a is another machine now"):
-        command(deployment, [], {})
+        bring_up.bring_up(deployment)
     assert deployment.runs == []

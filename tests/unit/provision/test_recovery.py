@@ -9,6 +9,7 @@ from topologies.errors import CheckFailed, Unreachable
 from topologies.paths import PROJECT_FOLDER
 from topologies.provision.lifecycle import recovery
 from topologies.provision.lifecycle.recovery import StackState, parse_state
+from topologies.provision.preflight import same_machines
 from topologies.spec.fields.stack import HostSpec
 from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.stack.spec_project import SpecProject, SpecStack
@@ -121,9 +122,7 @@ def test_the_name_of_a_host_is_not_given_to_another_machine(
 ) -> None:
     """The same machine may have another address."""
     client = SimpleNamespace(api=SimpleNamespace(containers=lambda **_: found))
-    monkeypatch.setattr(recovery, "docker_client", lambda _: client)
-    monkeypatch.setattr(recovery, "labels_of", lambda _: {})
+    monkeypatch.setattr(same_machines, "docker_client", lambda _: client)
     hosts = {"a": HostSpec(docker="ssh://a", address="10.0.0.1"), "b": HostSpec(docker="ssh://new", address="10.0.0.9")}
-    state = StackState(engines={"a": "ssh://a", "b": "ssh://b"})
     with pytest.raises(CheckFailed, match="its containers are on the one at ssh://b") if is_refused else nullcontext():
-        recovery.require_same_machines("shop", state, hosts)
+        same_machines.require_same_machines("shop", "owner", {"a": "ssh://a", "b": "ssh://b"}, hosts)

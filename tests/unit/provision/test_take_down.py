@@ -25,10 +25,11 @@ from topologies.provision.lifecycle.confirmation import Declined
 from topologies.provision.lifecycle.deployed_objects import CONTAINER_TYPE
 from topologies.provision.lifecycle.program_deployment import ProgramDeployment
 from topologies.provision.lifecycle.program_stacks import Created, created_in_state
-from topologies.provision.lifecycle.recovery import PROVIDER_TYPE, VOLUME_TYPE
+from topologies.provision.lifecycle.recovery import VOLUME_TYPE
 from topologies.provision.lifecycle.spec_deployment import SpecDeployment
 from topologies.provision.lifecycle.take_down import NETWORK_TYPE, take_down
 from topologies.provision.lifecycle.unknown_objects import Unknown, labels_of
+from topologies.provision.preflight.same_machines import PROVIDER_TYPE
 from topologies.remedies import Remedy
 from topologies.stack import kept
 from topologies.stack.lock import RESTORE

@@ -10,7 +10,7 @@ from topologies.provision.lifecycle.confirmation import has_yes
 from topologies.provision.lifecycle.deployment import Deployment, Specs, locked
 from topologies.provision.lifecycle.failure_cause import with_cause
 from topologies.provision.lifecycle.healing import finish_healing, heal
-from topologies.provision.lifecycle.recovery import StackState, recover, require_same_machines, state_of
+from topologies.provision.lifecycle.recovery import StackState, recover, state_of
 from topologies.provision.lifecycle.undo_advice import undo_advice, with_advice
 from topologies.provision.lifecycle.update_hosts import (
     clean_former_places,
@@ -19,6 +19,7 @@ from topologies.provision.lifecycle.update_hosts import (
     report_absent,
     require_members,
 )
+from topologies.provision.preflight.same_machines import require_same_machines
 from topologies.remedies import Remedy
 from topologies.stack.inventory import Access
 from topologies.stack.stack import Changes, Stack
@@ -80,7 +81,8 @@ def bring_up(
 def _prepare_hosts(specs: Specs, states: Mapping[Stack, StackState]) -> None:
     """Check the hosts of every stack, and only then remove what a host that comes back still has."""
     for stack, spec in specs.items():
-        require_same_machines(stack, states[stack], spec.hosts)
+        # The Pulumi program checks this too, but the repairs before it would take the nodes of that host for gone.
+        require_same_machines(stack.name, stack.owner, states[stack].engines, spec.hosts)
         require_members(stack, spec, states[stack])
     for stack, spec in specs.items():
         clean_newcomers(stack, spec, states[stack])

@@ -5,7 +5,7 @@ from contextlib import suppress
 
 from topologies.errors import ExitCode, Unreachable
 from topologies.provision.lifecycle.deployment import Deployment, locked
-from topologies.provision.lifecycle.recovery import Engines, require_same_machines, state_of
+from topologies.provision.lifecycle.recovery import Engines, state_of
 from topologies.provision.lifecycle.unknown_objects import describe_unknown, find_unknown, require_no_duplicates
 from topologies.provision.lifecycle.update_hosts import leave_out_silent_hosts
 from topologies.stack.stack import Changes, Stack
@@ -26,8 +26,6 @@ def preview(deployment: Deployment, options: Sequence[str], changes: Changes, ac
                 engines = deployment.engines_to_repair(_report)
                 for stack in stacks:
                     _show_unknown(engines, stack)
-                for stack, spec in specs.items():
-                    require_same_machines(stack, state_of(stack), spec.hosts)
             code = deployment.preview([*exclusions, *options], changes, _report)
     if code == ExitCode.OK:
         _report("this was a dry run, so nothing was changed")

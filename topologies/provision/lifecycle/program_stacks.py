@@ -6,7 +6,8 @@ from typing import Any
 
 from topologies.docker.engine.docker_client import docker_client, is_without_engine
 from topologies.plan.nodes import LABEL_PREFIX
-from topologies.provision.lifecycle.recovery import PROVIDER_TYPE, VOLUME_TYPE
+from topologies.provision.lifecycle.recovery import VOLUME_TYPE
+from topologies.provision.preflight.same_machines import PROVIDER_TYPE
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack import kept
 from topologies.stack.ownership import owner_id

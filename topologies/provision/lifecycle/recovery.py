@@ -12,13 +12,13 @@ from topologies.docker.engine.agent_engine import agent_elsewhere, this_engine
 from topologies.docker.engine.docker_client import docker_client
 from topologies.docker.volumes.copy_to_volume import VOLUME_WRITER
 from topologies.docker.volumes.volume_files import VOLUME_READER
-from topologies.errors import CheckFailed, ExitCode, InvalidInput, Unreachable
+from topologies.errors import ExitCode, InvalidInput, Unreachable
 from topologies.provision.lifecycle.deployed_objects import CONTAINER_TYPE, PRIMARY_TYPE, DeployedObject, deployed_objects
 from topologies.provision.lifecycle.unknown_objects import clear_unknown, labels_of
 from topologies.provision.lifecycle.update_progress import run_update
 from topologies.provision.preflight.parameter_trial import PARAMETER_TRIAL
-from topologies.remedies import Remedy, by_hand
-from topologies.spec.fields.stack import HostSpec
+from topologies.provision.preflight.same_machines import deployed_engines
+from topologies.remedies import by_hand
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.absent_hosts import (
     HOST_PROVIDER,
@@ -34,7 +34,6 @@ from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.stack.stack import Stack
 
 VOLUME_TYPE = "docker:index/volume:Volume"
-PROVIDER_TYPE = "pulumi:providers:docker"
 CREDENTIALS_TYPE = "pulumi-python:dynamic/redis:Credentials"
 
 Engines = Sequence[docker.DockerClient]
@@ -85,12 +84,7 @@ def parse_state(exported: Mapping[str, Any], absent_hosts: Collection[str] = (),
         if resource.get("type") == CONTAINER_TYPE and resource.get("inputs", {}).get("mustRun", True)
         if resource.get("urn") not in absent
     }
-    engines = {
-        name_of(resource).removeprefix(host_provider): str(resource["inputs"]["host"])
-        for resource in resources
-        if resource.get("type") == PROVIDER_TYPE and resource.get("inputs", {}).get("host")
-        if name_of(resource).startswith(host_provider) and resource.get("urn") not in absent
-    }
+    engines = deployed_engines((resource for resource in resources if resource.get("urn") not in absent), prefix)
     ids = frozenset(str(resource["id"]) for resource in resources)
     noted = [
         resource.get("inputs", {}).get("agent_engine")
@@ -159,19 +153,6 @@ def remove_helpers(engines: Engines, stack: Stack) -> None:
     for client in engines:
         for purpose in (VOLUME_READER, VOLUME_WRITER, PARAMETER_TRIAL):
             owned_objects.remove_abandoned(client, purpose, stack.name)
-
-
-def require_same_machines(stack: Stack, state: StackState, hosts: Mapping[str, HostSpec]) -> None:
-    """Raises CheckFailed when the spec gives the name of a host to another machine: nodes would run on both."""
-    for name in sorted(state.engines.keys() & hosts.keys()):
-        before, now = state.engines[name], hosts[name].docker
-        if now != before and not docker_client(now).api.containers(all=True, filters=labels_of(stack)):
-            raise CheckFailed(
-                f"host {name} is another machine now, and its containers are on the one at {before}. Set that address again, "
-                "and give the new machine another name",
-                Remedy.DRAIN_HOST(stack, name, when="to empty the old one"),
-                Remedy.FORGET_HOST(stack, name, when="if it is lost for good", then="change the address"),
-            )
 
 
 def open_engines(stack: Stack, state: StackState) -> list[docker.DockerClient]:

@@ -25,6 +25,7 @@ from topologies.provision.preflight.data_folder import require_data_folder, requ
 from topologies.provision.preflight.existing_nodes import own_containers, renamed_nodes
 from topologies.provision.preflight.imported_nodes import RecordedObjects, with_edited_nodes
 from topologies.provision.preflight.node_places import Placement, missing_hosts, placement, present_places, running_places
+from topologies.provision.preflight.same_machines import deployed_engines, require_same_machines
 from topologies.provision.preflight.update import Update, refuse
 from topologies.provision.resources.stack_images import with_image_ids
 from topologies.spec.fields.stack import Spec
@@ -56,7 +57,12 @@ class Instance:
 
 
 def read_hosts(spec: Spec, instance: Instance, clients: Clients) -> tuple[EngineState, ...]:
-    """Read each host's state, and add the planned objects of the program's other stacks."""
+    """Read each host's state, and add the planned objects of the program's other stacks.
+
+    Raises CheckFailed for a host that is not the machine on which the stack was deployed, or whose disk is not mounted.
+    """
+    present = {name: host for name, host in spec.hosts.items() if name in clients}
+    require_same_machines(instance.stack, instance.owner, deployed_engines(instance.resources, instance.resource_prefix), present)
     hosts = []
     for name, client in clients.items():
         host = read_state(client, ALL_PORTS, name, spec.hosts[name].docker if spec.hosts else LOCAL_HOST)
