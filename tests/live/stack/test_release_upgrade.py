@@ -141,6 +141,22 @@ def test_no_node_is_replaced_unless_it_is_open(
         assert lost(stack.access(), load.ledger) == []
 
 
+@pytest.mark.parametrize("version", cases(in_suite=["0.1"], others=list(RELEASES)[1:]))
+def test_down_before_the_first_up_keeps_data_and_passwords(release, tmp_path, pytestconfig):
+    with throw_away_stack("release-down", release / "configs" / "standalone.yaml", tmp_path, pytestconfig) as stack:
+        stack.build_image()
+        up_with(release, stack)
+        before = stack.access()
+        written = fill(before, "before", 200)
+        stack.script("recover").ok()
+        stack.script("down").ok().says("kept the volumes")
+        stack.script("up").ok()
+        after = stack.access()
+        assert before.credentials.passwords.items() <= after.credentials.passwords.items()
+        assert lost(after, written) == []
+        stack.script("down", "--data", "delete").ok().says("deleted the volumes")
+
+
 @pytest.mark.parametrize("version", cases(in_suite=["0.7"]))
 def test_a_cache_with_limits_keeps_its_containers_until_a_limit_changes(release, tmp_path, pytestconfig):
     spec = {
