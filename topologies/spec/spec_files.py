@@ -1,7 +1,7 @@
 """Reads a spec file and the files that it extends into one document. `load.py` checks the result."""
 
 import os
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -36,7 +36,7 @@ def spec_document(text: str, source: str, file: Path | None = None) -> YamlDocum
             raise InvalidInput(f"the files extend each other in a circle: {names}; remove one of their `{EXTENDS}`")
         if len(chain) == LONGEST_CHAIN:
             raise InvalidInput(f"a spec may have {LONGEST_CHAIN} files, and this one has more: {names}; merge some of them")
-        document = _read_base(base, *chain[-1])
+        document = _read_base(base, *chain[-1], in_use=files)
         folder = base.parent
         if folder != own_folder.resolve():
             _make_paths_absolute(document.data, folder)
@@ -71,10 +71,10 @@ def _base_of(source: str, document: YamlDocument, folder: Path) -> Path | None:
     return (folder / os.path.expanduser(name)).resolve()  # noqa: PTH111 - no error for an unknown user
 
 
-def _read_base(base: Path, source: str, extending: YamlDocument) -> YamlDocument:
+def _read_base(base: Path, source: str, extending: YamlDocument, in_use: Collection[Path]) -> YamlDocument:
     shown = _shown(base)
     try:
-        text = _read_text(Path(shown))
+        text = _read_text(Path(shown), in_use)
     except InvalidInput as error:
         raise InvalidInput(advised(f"{source}, {extending.lines[EXTENDS]}: ", error)) from None
     return _parse(text, shown)
@@ -110,25 +110,26 @@ def _with_file_name(document: YamlDocument, name: str) -> YamlDocument:
     return replace(document, lines=lines, problems=problems)
 
 
-def _read_text(path: Path) -> str:
-    """The text of a spec file; raises InvalidInput with the files that exist."""
+def _read_text(path: Path, in_use: Collection[Path] = ()) -> str:
+    """The text of a spec file; raises InvalidInput with the files that exist, other than those `in_use` by the same spec."""
     try:
         return read_user_text(path, LARGEST_CONFIGURATION)
     except FileNotFoundError:
-        raise InvalidInput(advised(f"there is no file {path}; ", _others(path))) from None
+        raise InvalidInput(advised(f"there is no file {path}; ", _others(path, in_use))) from None
     except IsADirectoryError:
-        raise InvalidInput(advised(f"{path} is a folder, not a spec; ", _others(path / "spec.yaml"))) from None
+        raise InvalidInput(advised(f"{path} is a folder, not a spec; ", _others(path / "spec.yaml", in_use))) from None
     except OSError as error:
         raise InvalidInput(f"{path} cannot be read: {error.strerror}; check its permissions") from None
 
 
-def _others(path: Path) -> str | Message:
+def _others(path: Path, in_use: Collection[Path]) -> str | Message:
     """What to use in place of a file that does not exist."""
     folder = path.parent
     if not folder.is_dir():
         return f"the folder {folder} does not exist either; name an existing YAML file"
-    names = sorted(other.name for other in (*folder.glob("*.yaml"), *folder.glob("*.yml")))
+    names = sorted(other.name for other in (*folder.glob("*.yaml"), *folder.glob("*.yml")) if other.resolve() not in in_use)
     if not names:
-        return advised(f"{folder} has no YAML file; name an existing one", Remedy.INIT(None, "shop", when="to write one"))
+        kind = "other YAML file" if in_use else "YAML file"
+        return advised(f"{folder} has no {kind}; name an existing one", Remedy.INIT(None, "shop", when="to write one"))
     meant = near(path.name, names)
     return f"did you mean {folder / meant}?" if meant else f"in {folder} are {listed(names)}"

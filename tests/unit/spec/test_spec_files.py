@@ -168,7 +168,8 @@ def test_a_chain_has_a_limit():
     [
         ("extends: ./staging.yaml", "in a circle: staging.yaml -> base.yaml -> staging.yaml"),
         ("extends: base.yaml", "in a circle: staging.yaml -> base.yaml -> base.yaml"),
-        ("\nextends: bsae.yaml", "base.yaml, line 2: there is no file bsae.yaml; did you mean base.yaml?"),
+        ("\nextends: comon.yaml", "base.yaml, line 2: there is no file comon.yaml; did you mean common.yaml?"),
+        ("extends: bsae.yaml", "there is no file bsae.yaml; in . are common.yaml"),
         ("extends: [a.yaml, b.yaml]", "base.yaml, line 1: `extends` must name one file"),
         ("extends:", "base.yaml, line 1: `extends` must name one file"),
         ('extends: "a\\0b"', "base.yaml, line 1: `extends` must name one file"),
@@ -180,6 +181,7 @@ def test_a_chain_has_a_limit():
 )
 def test_a_base_that_cannot_be_used_is_explained(base, sentence):
     write("base.yaml", base)
+    write("common.yaml", "shards: 3")
     assert sentence in refusal(staging())
 
 
