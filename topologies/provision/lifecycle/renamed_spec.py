@@ -29,9 +29,9 @@ def _has_lost_spec(stack: SpecStack) -> bool:
     """Any folder counts, because the spec may have been moved, or its folder renamed."""
     try:
         stack.spec_file().stat()
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return True
-    except (OSError, ToolkitError):  # its own commands report a private folder, or a damaged configuration
+    except OSError, ToolkitError:  # its own commands report a private folder, or a damaged configuration
         return False
     return False
 
