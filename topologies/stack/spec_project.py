@@ -132,7 +132,7 @@ class SpecProject(Project):
         if stack.is_declared:
             raise UsageError(
                 f"stack {stack} has a spec and is not up; use a name that is free",
-                Remedy.UP(stack, when="to restore into that stack", first="set its shards in the spec"),
+                Remedy.UP(stack, when="to restore into that stack"),
             )
         folder = self.spec_folder if self.is_built_in else self.root / GENERATED
         return folder / f"{name}.yaml"

@@ -8,7 +8,7 @@ from tests.unit.backup.test_backup_parts import inventory, manifest, record
 from tests.unit.projects import checkout
 from topologies.backup.repository.manifest import Manifest
 from topologies.backup.restore import new_target as module
-from topologies.backup.restore.new_target import bring_up, empty_spec, is_new, require_shards, spec_of
+from topologies.backup.restore.new_target import bring_up, empty_spec, require_shards, spec_of
 from topologies.backup.stack_backups import StackBackups
 from topologies.errors import CheckFailed, InvalidInput, UsageError
 from topologies.spec.fields.backup import BackupSettings
@@ -74,12 +74,12 @@ def test_a_running_stack_has_to_have_so_many_shards() -> None:
 def test_only_a_name_that_nothing_stands_behind_is_new(monkeypatch: pytest.MonkeyPatch, tmp_path) -> None:
     monkeypatch.setattr(PulumiStack, "exists", lambda stack: stack.name == "up")
     project = checkout(tmp_path, planned="topology: cluster")
-    assert (is_new(project, "up"), is_new(project, "copy")) == (False, True)
+    assert (project.new_spec_file("up"), project.new_spec_file("copy")) == (None, tmp_path / ".stacks" / "copy.yaml")
     with pytest.raises(UsageError, match="has a spec and is not up"):
-        is_new(project, "planned")
+        project.new_spec_file("planned")
 
 
-def test_volumes_of_an_earlier_stack_are_not_adopted(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_volumes_of_an_earlier_stack_are_not_adopted(monkeypatch: pytest.MonkeyPatch, tmp_path) -> None:
     class Engine:
         @property
         def api(self) -> "Engine":
@@ -90,4 +90,4 @@ def test_volumes_of_an_earlier_stack_are_not_adopted(monkeypatch: pytest.MonkeyP
 
     monkeypatch.setattr(module, "docker_client", lambda _host: Engine())
     with pytest.raises(UsageError, match="redis-copy-node-1-data"):
-        bring_up("copy", {})
+        bring_up("copy", {}, tmp_path / "copy.yaml")

@@ -20,9 +20,7 @@ from topologies.spec.fields.stack import Spec
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.inventory import Inventory
 from topologies.stack.pulumi_cli.terminal import run_visibly
-from topologies.stack.spec_project import SpecProject, SpecStack
-from topologies.stack.stack import Project
-from topologies.stack.stack_config import GENERATED
+from topologies.stack.stack import Stack
 from topologies.throwaway.isolation import copied_spec, isolated
 from topologies.util.plural import plural
 
@@ -47,23 +45,6 @@ def require_shards(inventory: Inventory, shards: int) -> None:
             "stack with --into",
             Remedy.UP(inventory.stack, "--set", f"shards={shards}", when="to change this one first"),
         )
-
-
-def is_new(project: Project, name: str) -> bool:
-    """Whether there is no stack of this name. Raises UsageError for one that has a spec and is not up, and in a program."""
-    if not isinstance(project, SpecProject):
-        if any(name in (stack.name, stack.outputs().get("component")) for stack in project.stacks()):
-            return False
-        raise UsageError("your Pulumi program makes its stacks itself; declare the new one there, with restore_from")
-    stack = project.stack(name)
-    if stack.home.exists():
-        return False
-    if stack.is_declared:
-        raise UsageError(
-            f"stack {stack} has a spec and is not up; use a name that is free",
-            Remedy.UP(stack, when="to restore into that stack"),
-        )
-    return True
 
 
 def spec_of(manifest: Manifest, backups: StackBackups, shards: int | None, stack: str) -> dict[str, Any]:
@@ -94,8 +75,8 @@ def empty_spec(stored: Mapping[str, Any], shards: int | None, stack: str) -> dic
     return spec.model_dump(mode="json", exclude_defaults=True)
 
 
-def bring_up(stack: SpecStack, spec: Mapping[str, Any]) -> Path:
-    """Create a stack from `spec`; returns the file in which the spec is kept.
+def bring_up(stack: Stack, spec: Mapping[str, Any], path: Path) -> None:
+    """Create a stack from `spec`, which is kept in the file `path`.
 
     Raises UsageError when volumes of an earlier stack of this name exist, ToolkitError when `pulumi up` fails.
     """
@@ -104,12 +85,9 @@ def bring_up(stack: SpecStack, spec: Mapping[str, Any]) -> Path:
         raise UsageError(
             f"volumes of an earlier stack {stack} are still there ({volumes[0]['Name']}, …); use a name that is free"
         )
-    project = stack.project
-    path = (project.spec_folder if project.is_built_in else project.root / GENERATED) / f"{stack}.yaml"
     path.parent.mkdir(mode=0o700, exist_ok=True)
     path.write_text(yaml.safe_dump(dict(spec)))
     command, environment = stack.command("up", str(path))
     code = run_visibly(command, environment=environment, stdout=sys.stderr)  # standard output is for the result alone
     if code != ExitCode.OK:
         raise ToolkitError(f"stack {stack} is not up, see the messages above", Remedy.UP(stack, when="to go on"))
-    return path

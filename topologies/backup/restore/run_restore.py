@@ -4,6 +4,7 @@ import time
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager, closing, nullcontext
 from dataclasses import dataclass, replace
+from pathlib import Path
 from typing import Any
 
 from topologies.backup.job.protocol import Show
@@ -15,7 +16,7 @@ from topologies.backup.restore.by_files import FileRestoreResult, choose_backup
 from topologies.backup.restore.compatibility import require_restorable, require_shard
 from topologies.backup.restore.expired_keys import expiry_warning
 from topologies.backup.restore.into_running_stack import restore
-from topologies.backup.restore.new_target import NewStack, bring_up, empty_spec, is_new, require_shards, spec_of
+from topologies.backup.restore.new_target import NewStack, bring_up, empty_spec, require_shards, spec_of
 from topologies.backup.restore.options import Proof, RestoreOptions
 from topologies.backup.restore.rebuild_lost_nodes import prepare_blank_nodes, rebuild
 from topologies.backup.restore.request import RestoreRequest, refuse_combinations
@@ -37,7 +38,6 @@ from topologies.servers.closed_for_restore import CHOSEN, MOMENT, with_source
 from topologies.servers.replies import Slots
 from topologies.stack.inventory import Access
 from topologies.stack.lock import RESTORE
-from topologies.stack.spec_project import SpecStack
 from topologies.stack.stack import Stack, locks_of
 from topologies.util.progress import Report
 
@@ -84,13 +84,13 @@ def run_restore(
         return run.preview()
     if request.key_filter or request.at is not None:
         return run.copy_keys(copying or (lambda: nullcontext((say, ignore))))
-    if run.new_target:
-        return run.create_from_backup(run.new_target)
+    if run.new_spec_file:
+        return run.create_from_backup(run.new_spec_file)
     return run.restore_whole_backup()
 
 
 class _Run:
-    """One restore. Creating it finds the target; `new_target` is set if that does not exist yet."""
+    """One restore. Creating it finds the target; `new_spec_file` is set if that does not exist yet."""
 
     def __init__(self, source: Stack, backups: StackBackups, request: RestoreRequest, say: Report, confirm: Confirm) -> None:
         self._source = source
@@ -98,10 +98,9 @@ class _Run:
         self._request = request
         self._say = say
         self._confirm = confirm
-        is_made = request.into is not None and is_new(source.project, request.into)
+        self.new_spec_file = None if request.into is None else source.project.new_spec_file(request.into)
         self._target = source if request.into is None else source.project.stack(request.into)
-        self.new_target = self._target if is_made and isinstance(self._target, SpecStack) else None
-        if is_made and (unfit := sorted(request.given & NEED_RUNNING_STACK)):
+        if self.new_spec_file and (unfit := sorted(request.given & NEED_RUNNING_STACK)):
             raise UsageError(f"there is no stack {request.into}; to create it, leave {', '.join(unfit)} out")
         self._target.locks.require_no_rival(RESTORE)
 
@@ -125,13 +124,14 @@ class _Run:
         await_standby_after_restore(target, self._say)
         return Restored(target.inventory.stack, result, manifest.id)
 
-    def create_from_backup(self, stack: SpecStack) -> Restored:
+    def create_from_backup(self, path: Path) -> Restored:
         """The spec of the new stack names the backup, so its first `up` restores it."""
         began = time.monotonic()
         manifest = run_job(self._backups, Show(self._request.backup, to_restore=True))
         if missing := gaps(manifest):
             raise CheckFailed("; ".join(missing) + ". Nothing was changed")
-        path = bring_up(stack, spec_of(manifest, self._backups, self._request.shards, stack.name))
+        stack = self._target
+        bring_up(stack, spec_of(manifest, self._backups, self._request.shards, stack.name), path)
         access = stack.access()
         created = NewStack(path, len(access.inventory.shards), _keys_of(access), time.monotonic() - began)
         return Restored(stack.name, created, manifest.id)
@@ -139,7 +139,7 @@ class _Run:
     def copy_keys(self, copying: Copying) -> Restored:
         """Replace the target's data with a second of the archive, or with some keys."""
         request = self._request
-        if not self.new_target:
+        if not self.new_spec_file:
             target = self._running_target()
             self._guard(target)
             self._prepare_nodes(target, f"{CHOSEN}a-backup" if request.key_filter else ARCHIVE)
@@ -149,9 +149,9 @@ class _Run:
             if data.plan:
                 sources = ", ".join(f"shard {node.shard} from {node.node}" for node in data.plan.nodes)
                 self._say(f"{utc_time(data.plan.at)}: {sources}")
-            if self.new_target:
-                path = bring_up(self.new_target, self._empty_spec(data))
-                self._say(f"stack {self.new_target} is up, and its spec is {path}")
+            if self.new_spec_file:
+                bring_up(self._target, self._empty_spec(data), self.new_spec_file)
+                self._say(f"stack {self._target} is up, and its spec is {self.new_spec_file}")
             target = self._running_target()
             if data.manifest:
                 require_restorable(data.manifest, target.inventory)
@@ -193,13 +193,13 @@ class _Run:
         return _restored(target.inventory.stack, result, data)
 
     def preview(self) -> Restored:
-        target = None if self.new_target else self._running_target()
+        target = None if self.new_spec_file else self._running_target()
         if target:
             observe_stack(target).require_no_standby("loading data")
             self._guard(target)
         inventory = (target or self._source.access()).inventory
         with self._stored_data() as data:
-            if self.new_target:
+            if self.new_spec_file:
                 self._empty_spec(data)
             if data.manifest:
                 require_restorable(data.manifest, inventory)
