@@ -3,17 +3,17 @@
 import pytest
 
 from tests.unit.projects import checkout
-from topologies.backup.restore import run_restore
 from topologies.backup.restore.request import GOES_WITH, RestoreRequest
 from topologies.commands import restore
 from topologies.data.copy.key_filter import KeyFilter
 from topologies.errors import UsageError
+from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
 
 
 @pytest.fixture
 def shop(monkeypatch, tmp_path):
     monkeypatch.setattr(restore, "backups_of", lambda _: None)
-    monkeypatch.setattr(run_restore, "is_new", lambda *_: True)
+    monkeypatch.setattr(PulumiStack, "exists", lambda _: False)
     return checkout(tmp_path).stack("shop")
 
 
