@@ -1,6 +1,7 @@
 """What the forecast says about hand-written states."""
 
 from dataclasses import replace
+from itertools import combinations
 
 import pytest
 
@@ -102,6 +103,22 @@ def test_a_primary_that_leaves_hands_over_and_its_successor_does_so_again_for_a_
 )
 def test_what_is_not_known_is_not_promised(facts, line):
     assert line in forecast(SENTINEL, **facts)
+
+
+@pytest.mark.parametrize(
+    ("fields", "changes"),
+    [
+        (REPLICATION, {"topology": "standalone", "replicas": 0}),
+        (SENTINEL, {"replicas": 1}),
+        ({"topology": "cluster", "shards": 4}, {"shards": 3}),
+        ({"topology": "cluster"}, {"replicas": 2}),
+    ],
+)
+def test_no_outage_keeps_the_forecast_from_naming_the_replacements(fields, changes):
+    """An update makes it too, and must work when the stack is in trouble."""
+    names = [node.name for node in plan_of(fields).data_nodes]
+    for silent in [names, *combinations(names, 1), *combinations(names, 2)]:
+        assert "replaced" in forecast(fields, changes | LABELLED, silent=silent, unasked=silent)[1]
 
 
 def test_no_node_restarts_while_a_host_is_away():

@@ -16,6 +16,8 @@ def effects(facts: Facts, steps: Sequence[Step]) -> list[str]:
     found = list(_of_stops(facts, stops))
     if changes_primary(steps):
         found.append("writes pause briefly at each change of primary")
+        if facts.update.plan.spec.has_spreaders:
+            found.append("the spreaders may then change primaries again, to even them out over the hosts")
     found += _of_change(facts)
     if facts.deployed:
         found += _of_settings(facts.deployed, facts.declared)
