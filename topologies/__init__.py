@@ -11,6 +11,8 @@ import importlib
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
+    from topologies.backup.export import BackupExport, ExportedFile
+    from topologies.backup.rehearsal_result import Rehearsal
     from topologies.drills.external.external_redis import ExternalRedis
     from topologies.errors import Busy, CheckFailed, ExitCode, InvalidInput, ToolkitError, Undetermined, Unreachable, UsageError
     from topologies.provision.component import Cluster, Replication, Sentinel, Standalone
@@ -21,15 +23,18 @@ __version__ = "0.9.0"
 PROGRAM = "redis-topologies"
 """The name of the command."""
 __all__ = [
+    "BackupExport",
     "Busy",
     "CheckFailed",
     "Cluster",
     "DeployedStack",
     "DrillReport",
     "ExitCode",
+    "ExportedFile",
     "ExternalRedis",
     "InvalidInput",
     "MappedCluster",
+    "Rehearsal",
     "Replication",
     "ScriptedDrill",
     "Sentinel",
@@ -46,6 +51,8 @@ _MODULES = {
     **dict.fromkeys(("ToolkitError", "Undetermined", "Unreachable", "UsageError"), "topologies.errors"),
     **dict.fromkeys(("Cluster", "Replication", "Sentinel", "Standalone"), "topologies.provision.component"),
     **dict.fromkeys(("DeployedStack", "DrillReport", "ScriptedDrill", "open_redis", "open_stack"), "topologies.scripting"),
+    **dict.fromkeys(("BackupExport", "ExportedFile"), "topologies.backup.export"),
+    "Rehearsal": "topologies.backup.rehearsal_result",
     "ExternalRedis": "topologies.drills.external.external_redis",
     "MappedCluster": "topologies.servers.cluster_client",
 }

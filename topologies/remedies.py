@@ -62,6 +62,7 @@ class Remedy(Enum):
     ABANDON_RESTORE = "restore --abandon", "the restore"
     CREATE_BACKUP = "backup create"
     VERIFY_BACKUP = "backup verify"
+    EXPORT_BACKUP = "backup export"
     EXPORT_KEY = "backup export-key"
     REHEARSE_BACKUP = "backup rehearse"
     ACCEPT_BACKUP = "backup accept"

@@ -3,8 +3,11 @@
 import logging
 import os
 import secrets
+import time
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
+from datetime import datetime
+from functools import partial
 from pathlib import Path
 from typing import Any, Literal, cast
 from urllib.parse import unquote, urlsplit
@@ -26,11 +29,19 @@ from topologies.stack.connection_variables import url_of
 from topologies.stack.find_project import ProjectOptions, find_project
 from topologies.stack.stack import Stack
 from topologies.util.interruption import termination_as_interrupt
+lazy from topologies.backup.export import BackupExport, export_backup
+lazy from topologies.backup.job.protocol import ListRehearsals
+lazy from topologies.backup.job.run_job import JobContainer, run_job
+lazy from topologies.backup.reading_server import reading_server
+lazy from topologies.backup.rehearsal_result import Rehearsal, rehearsal_of
+lazy from topologies.backup.restore.rehearsal import RehearsalFailed, rehearse
+lazy from topologies.backup.stack_backups import StackBackups
 lazy from topologies.docker.engine.engine_affinity import on_its_engine
 lazy from topologies.drills import run_drills, runner
 lazy from topologies.drills.drill_file import drill_named
 lazy from topologies.drills.external.address import Address
 lazy from topologies.drills.external.external_redis import ExternalRedis
+lazy from topologies.drills.report.rehearsal import with_report
 lazy from topologies.drills.script.active_faults import ActiveFaults
 lazy from topologies.drills.script.stack_script import reserved_for_script, script_on_stack
 lazy from topologies.drills.user_command import UserCommand, connection_now
@@ -124,6 +135,56 @@ class DeployedStack(FaultMethods):
         if drill.traits.needs_pulumi:  # it may have updated the stack
             self._stack.home.forget()
         return report_of(journal, request.directory)
+
+    @contextmanager
+    def read_backup(
+        self,
+        backup: str | None = None,
+        *,
+        at: str | int | datetime | None = None,
+        owner: str | None = None,
+        progress: Callable[[str], None] | None = None,
+        **options: Any,
+    ) -> Iterator[Redis]:
+        """A client of a temporary, read-only server with all keys of a backup, or of the second `at`, as in `cli --backup`.
+
+        The default is the latest backup. `options` go to redis-py. The server is removed when the `with` block ends.
+        """
+        reading = reading_server(self._backups(), progress or log.info, backup=backup, at=at, owner=owner)
+        with reading as server, server.client(**options) as client:
+            yield client
+
+    def export_backup(
+        self, folder: str | Path, backup: str = "latest", *, digest: bool = True, progress: Callable[[str], None] | None = None
+    ) -> BackupExport:
+        """Write a backup as plain RDB files, one for each shard, and check them. The arguments are those of `backup export`."""
+        with termination_as_interrupt():
+            return export_backup(self._backups(), backup, Path(folder), progress or log.info, loads_data=digest)
+
+    def rehearse_backup(
+        self, backup: str = "latest", *, report: str | Path | None = None, progress: Callable[[str], None] | None = None
+    ) -> Rehearsal:
+        """Restore a backup into a temporary stack, as `backup rehearse` does. `report` is a folder for HTML and JUnit.
+
+        A failed rehearsal is a result; one that cannot start raises ToolkitError.
+        """
+        run = partial(rehearse, self._backups(), self._stack.access().inventory.spec, backup, progress or log.info)
+        try:
+            with termination_as_interrupt():
+                outcome = with_report(run, None if report is None else Path(report)) | {"state": "passed"}
+        except RehearsalFailed as error:
+            outcome = error.outcome | {"state": "failed"}
+        return rehearsal_of(outcome | {"at": time.time()})
+
+    def rehearsals(self) -> list[Rehearsal]:
+        """The last rehearsal of each backup that has had one, the newest last."""
+        with closing(JobContainer()) as job:
+            return run_job(self._backups(), ListRehearsals(), log.info, container=job)
+
+    def _backups(self) -> StackBackups:
+        use_docker_context()
+        access = on_its_engine(self._stack).access()
+        return StackBackups(self.name, access.inventory.declared.backup, access)
 
     def primary(self, key: str | bytes | None = None) -> str:
         faults = self._script_faults or ActiveFaults(self._stack.access())

@@ -10,6 +10,7 @@ usage: redis-topologies backup create --stack NAME [--json]        a snapshot of
        redis-topologies backup rehearse [ID|latest] --stack NAME   restore into a temporary stack, use it, measure
        redis-topologies backup rehearse --if-due --stack NAME      the same when backup.rehearsal says so; for cron, a timer, CI
        redis-topologies backup rehearse --key FILE                 the same with nothing but an exported key
+       redis-topologies backup export FOLDER --stack NAME          plain RDB files of a backup, one for each shard
        redis-topologies backup export-key --stack NAME > FILE      a key that reads the backups without this machine
        redis-topologies backup import-key FILE --stack NAME        use that key on another machine
        redis-topologies backup secret NAME --stack NAME < FILE     store the repository's password or an object store's key
@@ -18,36 +19,37 @@ usage: redis-topologies backup create --stack NAME [--json]        a snapshot of
 import getpass
 import sys
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from dataclasses import asdict
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Annotated, Any
 
 import typer
+lazy from pydantic import TypeAdapter
 lazy from rich.console import Console
 lazy from rich.progress import BarColumn, DownloadColumn, Progress, TaskID, TextColumn, TransferSpeedColumn
-lazy from rich.text import Text
 
 from topologies.commands._command import JsonOption, NameOption, new_app, stack_of
 from topologies.commands._output import make_console, print_json
 from topologies.errors import ExitCode, Unreachable, UsageError
-from topologies.remedies import Remedy, guide
+from topologies.remedies import guide
 from topologies.util.byte_sizes import format_bytes
 from topologies.util.plural import plural
 lazy from topologies.backup.agent.schedule import rehearsal_due
+lazy from topologies.backup.export import BackupExport, export_backup
 lazy from topologies.backup.job import protocol
-lazy from topologies.backup.job.protocol import BackupSummary, Transfer, Watch
-lazy from topologies.backup.job.run_job import run_job
+lazy from topologies.backup.job.protocol import Transfer, Watch
+lazy from topologies.backup.job.run_job import JobContainer, run_job
+lazy from topologies.backup.rehearsal_result import Rehearsal
 lazy from topologies.backup.repository.manifest import Manifest
 lazy from topologies.backup.restore.digest_check import not_compared, verify_digest
-lazy from topologies.backup.restore.rehearsal import METHODS, opened_with_key, rehearse
+lazy from topologies.backup.restore.rehearsal import opened_with_key, rehearse
 lazy from topologies.backup.stack_backups import StackBackups
 lazy from topologies.backup.verified_backup import create_verified
-lazy from topologies.commands._console import new_table
-lazy from topologies.commands._fitting_table import FittingTable
+lazy from topologies.commands._backup_tables import print_backup, print_backups, print_export
 lazy from topologies.data.digest import Comparison, compare_copies, of_data
-lazy from topologies.servers.replies import format_slots
+lazy from topologies.drills.report import rehearsal as rehearsal_report
 lazy from topologies.stack.spec_project import SpecStack
 lazy from topologies.stack.stack import Stack
 lazy from topologies.util.progress import Report
@@ -102,61 +104,51 @@ def create_command(
 
 @app.command("list")
 def list_command(context: typer.Context, stack: NameOption = None, as_json: JsonOption = False) -> None:
-    """Show all backups, the newest last."""
-    rows = run_job(backups_of(stack_of(context, stack)), protocol.ListBackups())
+    """Show all backups with their rehearsals, the newest last."""
+    rows, rehearsals = _with_rehearsals(backups_of(stack_of(context, stack)), protocol.ListBackups())
     if as_json:
-        print_json([asdict(row) for row in rows])
-        return
-    if not rows:
-        make_console().print("no backup yet")
-        return
-    columns = ("backup", "state", "shards", "keys", "size", "skew", "engine", "verified", "")
-    shown = [dict(zip(columns, map(Text, cells(row)), strict=True)) for row in rows]
-    numbers, left_out_first = ("shards", "keys", "size", "skew"), ("skew", "shards", "engine", "size", "keys")
-    make_console().print(FittingTable(shown, numbers, wrapped=("engine", ""), left_out_first=left_out_first))
+        by_backup = {rehearsal.backup: asdict(rehearsal) for rehearsal in rehearsals}
+        print_json([asdict(row) | {"rehearsal": by_backup.get(row.id)} for row in rows])
+    else:
+        print_backups(rows, rehearsals)
 
 
-def cells(row: BackupSummary) -> Iterator[str]:
-    """Yield the table cells of one backup."""
-    yield row.id
-    yield "suspect" if row.suspicion and row.state == "complete" else row.state
-    yield str(row.shards or "")
-    yield f"{row.keys:,}" if row.keys is not None else ""
-    yield format_bytes(row.bytes) if row.bytes is not None else ""
-    yield "none" if row.consistent else f"{row.skew_seconds:.2f} s" if row.skew_seconds is not None else ""
-    yield row.engine or ""
-    yield str(row.verified or "no")[:19]
-    yield row.reason or row.suspicion or ""
+def _with_rehearsals[T](backups: StackBackups, request: protocol.Request[T]) -> tuple[T, list[Rehearsal]]:
+    with closing(JobContainer()) as job:
+        rehearsals = run_job(backups, protocol.ListRehearsals(), make_console(stderr=True).print, container=job)
+        return run_job(backups, request, container=job), rehearsals
 
 
 @app.command("show")
 def show_command(
     context: typer.Context, backup: BackupArgument = "latest", stack: NameOption = None, as_json: JsonOption = False
 ) -> None:
-    """Show one backup with its shards."""
-    chosen = stack_of(context, stack)
-    made = run_job(backups_of(chosen), protocol.Show(backup))
+    """Show one backup with its shards, and its last rehearsal or else that of the stack."""
+    made, rehearsals = _with_rehearsals(backups_of(stack_of(context, stack)), protocol.Show(backup))
+    own = [rehearsal for rehearsal in rehearsals if rehearsal.backup == made.id]
+    last = next(reversed(own or rehearsals), None)
     if as_json:
-        print_json(made.model_dump(mode="json"))
-        return
-    console = make_console()
-    console.print(f"backup {made.id} of stack {made.stack}: {made.topology}, {made.engine} {made.version}")
-    table = new_table(
-        "shard", "slots", "read from", "offset", "cut", "keys", "size", "sha256", numbers=("offset", "keys", "size")
-    )
-    for shard in made.shards:
-        slots = format_slots(shard.slots) or "all"
-        cut = datetime.fromtimestamp(shard.cut).astimezone().isoformat(timespec="milliseconds")
-        words = (slots, f"{shard.source} ({shard.source_role})", str(shard.offset), cut, f"{shard.keys:,}")
-        table.add_row(str(shard.shard), *words, format_bytes(shard.bytes), shard.sha256[:16])
-    console.print(table)
-    proof = made.digest
-    summary = (
-        f"digest {proof['digest']} of {proof['keys']:,} keys"
-        if proof
-        else f"no digest yet: `{Remedy.VERIFY_BACKUP(chosen, made.id).command()}` reads it"
-    )
-    console.print(summary)
+        print_json(made.model_dump(mode="json") | {"last_rehearsal": asdict(last) if last else None})
+    else:
+        print_backup(made, last)
+
+
+@app.command("export")
+def export_command(
+    context: typer.Context,
+    folder: Annotated[Path, typer.Argument(metavar="FOLDER", help="Where the files go; it is created if it is missing.")],
+    backup: Annotated[str, typer.Option("--backup", metavar="ID|latest", help="Which backup.")] = "latest",
+    stack: NameOption = None,
+    digest: DigestOption = True,
+    as_json: JsonOption = False,
+) -> None:
+    """Write a backup as plain RDB files, one for each shard, and check them."""
+    backups = backups_of(stack_of(context, stack))
+    export = export_backup(backups, backup, folder, make_console(stderr=True).print, loads_data=digest)
+    if as_json:
+        print_json(TypeAdapter(BackupExport).dump_python(export, mode="json"))
+    else:
+        print_export(export)
 
 
 @app.command("secret")
@@ -267,37 +259,37 @@ def rehearse_command(
             "--key", metavar="FILE", help="Prove that this exported key alone opens the backups; asks for its passphrase."
         ),
     ] = None,
+    report: Annotated[Path | None, typer.Option(metavar="DIR", help="Write report.html and junit.xml to this folder.")] = None,
     as_json: JsonOption = False,
 ) -> None:
     """Restore a backup into a temporary stack, use it, measure, remove it, and note the outcome in the catalogue."""
-    if key is not None:
-        if if_due or stack or context.obj:
-            raise UsageError("--key says which stack's backups are meant; leave --stack and --if-due out")
-        with opened_with_key(_read_key(key), passphrase(twice=False)) as opened:
-            show_rehearsal(rehearse(opened, None, backup, make_console(stderr=True).print), as_json)
-        return
-    found = stack_of(context, stack)
-    access, backups = found.access(), backups_of(found)
-    console = make_console(stderr=True)
-    if if_due and (next_time := not_due(backups, datetime.now(UTC))):
+    if key is not None and (if_due or stack or context.obj):
+        raise UsageError("--key says which stack's backups are meant; leave --stack and --if-due out")
+    if if_due and (next_time := not_due(backups_of(stack_of(context, stack)), datetime.now(UTC))):
         if as_json:
             print_json({"due": False, "next": next_time.isoformat()})
         else:
             make_console().print(f"no rehearsal is due before {next_time.isoformat(timespec='minutes')}")
         return
-    show_rehearsal(rehearse(backups, access.inventory.spec, backup, console.print), as_json)
+    progress = make_console(stderr=True).print
+
+    def run() -> dict[str, Any]:
+        if key is not None:
+            with opened_with_key(_read_key(key), passphrase(twice=False)) as opened:
+                return rehearse(opened, None, backup, progress)
+        found = stack_of(context, stack)
+        return rehearse(backups_of(found), found.access().inventory.spec, backup, progress)
+
+    show_rehearsal(rehearsal_report.with_report(run, report), as_json)
+    if report:
+        progress(f"report: {report / 'report.html'}")
 
 
 def show_rehearsal(done: dict[str, Any], as_json: bool) -> None:
     if as_json:
         print_json(done)
-        return
-    make_console().print(
-        f"backup {done['id']} was rehearsed: {done['keys']:,} keys, restored {METHODS[done['method']]}; a new stack stood after "
-        f"{done['up_seconds']:.1f} s and was open to applications after {done['rto_seconds']:.1f} s; "
-        f"digest of {done['digest_keys']:,} keys compared"
-        f"{not_compared(done['digest_left_out_keys'], done['digest_left_out_fields'])}",
-    )
+    else:
+        make_console().print(rehearsal_report.summary(done))
 
 
 def not_due(backups: StackBackups, now: datetime) -> datetime | None:

@@ -1,4 +1,7 @@
-"""Opens redis-cli or valkey-cli on a node of a running stack, logged in. With arguments, it runs one command."""
+"""Opens redis-cli or valkey-cli on a node of a running stack, logged in. With arguments, it runs one command.
+
+With --backup or --at, it reads a temporary, read-only server that holds the keys of all shards, and is removed afterwards.
+"""
 
 import os
 import shutil
@@ -10,9 +13,14 @@ from typing import Annotated, Any, NoReturn
 import typer
 from typer.core import TyperCommand
 
+from topologies.commands._client_arguments import KEY_LISTINGS, ClientArguments, uses_input
 from topologies.commands._command import HELP_OPTIONS, StackOption, new_app
-from topologies.errors import CheckFailed, ToolkitError, Unreachable
+from topologies.commands._output import make_console
+from topologies.errors import CheckFailed, ToolkitError, Unreachable, UsageError
 from topologies.remedies import Remedy
+lazy from topologies.backup.reading_server import READER, ReadingServer, reading_server
+lazy from topologies.backup.repository.catalogue import LATEST
+lazy from topologies.commands.backup import backups_of
 lazy from topologies.docker.engine.docker_cli import docker_command
 lazy from topologies.health.diagnosing.preconditions import require_no_crowded_node
 lazy from topologies.health.observing.observation import observe_stack
@@ -20,12 +28,13 @@ lazy from topologies.plan.config_files import trusted_certificates
 lazy from topologies.servers.application_client import primary_name
 lazy from topologies.servers.node_connections import Fleet, Link, endpoint, inside_endpoint
 lazy from topologies.servers.replies import text
+lazy from topologies.spec.host_names import LOCAL_HOST
 lazy from topologies.stack.inventory import Access, NodeEntry
 
 PASSWORD_VARIABLES = ("REDISCLI_AUTH", "VALKEYCLI_AUTH")
 """The clients read the password from these variables, so it is not in their arguments."""
 CLIENTS = ("redis-cli", "valkey-cli")
-OUTPUT_OPTIONS = ("--raw", "--no-raw", "--csv", "--json", "--quoted-json", "-2", "-3", "-e")
+ADMIN = "admin"
 END_WITH_INPUT = "exec 3<&0; { read -r _ <&3; kill $$; } >/dev/null 2>&1 &"
 """When `docker exec` is killed, Docker only closes the client's input. MONITOR or BLPOP would go on in the container."""
 
@@ -53,30 +62,22 @@ def readable_ca(access: Access) -> str:
     return f"/dev/fd/{reading}"
 
 
-def uses_input(arguments: list[str], terminal: bool) -> bool:
-    """Whether the client may need standard input: at a terminal, without a command, or with an option such as `-x`."""
-    if terminal:
-        return True
-    words = iter(arguments)
-    for word in words:
-        if word == "-n":
-            next(words, None)  # the number of the database
-        elif word not in OUTPUT_OPTIONS:
-            return word.startswith("-")
-    return True
-
-
 def exec_command(access: Access, node: NodeEntry, user: str, arguments: list[str], terminal: bool) -> list[str]:
-    """The docker command that runs the client in the node's container. Docker takes the password from our environment."""
+    """The docker command that runs the client in the node's container."""
+    options = client_options(access, node, user, None, trusted_certificates(node.kind))
+    return _in_container(access.inventory.engine_address(node.docker_host), node.container, options, arguments, terminal)
+
+
+def _in_container(engine: str, container: str, options: list[str], arguments: list[str], terminal: bool) -> list[str]:
+    """The docker command that runs the client in a container. Docker takes the password from our environment."""
     password = [argument for name in PASSWORD_VARIABLES for argument in ("--env", name)]
     no_history = ["--env", "REDISCLI_HISTFILE=/dev/null", "--env", "VALKEYCLI_HISTFILE=/dev/null"]
     find = f'exec "$(command -v {CLIENTS[0]} || command -v {CLIENTS[1]})" "$@"'
     if not uses_input(arguments, terminal):
         find = f"{END_WITH_INPUT} {find}"
-    options = client_options(access, node, user, None, trusted_certificates(node.kind))
     mode = ["-it"] if terminal else ["-i"]
-    docker = docker_command(access.inventory.engine_address(node.docker_host))
-    return [*docker, "exec", *mode, *password, *no_history, node.container, "sh", "-c", find, "client", *options, *arguments]
+    client = ["sh", "-c", find, "client", *options, *arguments]
+    return [*docker_command(engine), "exec", *mode, *password, *no_history, container, *client]
 
 
 def default_node(access: Access) -> str:
@@ -128,33 +129,103 @@ def main(
         list[str] | None, typer.Argument(metavar="COMMAND", help="A command; without one the client is interactive.")
     ] = None,
     node: Annotated[str | None, typer.Option(metavar="NAME", help="The node; default: the primary.", show_default=False)] = None,
-    user: Annotated[str, typer.Option(help="The user to log in as.")] = "admin",
+    user: Annotated[str, typer.Option(help="The user to log in as.")] = ADMIN,
     host: Annotated[
         bool, typer.Option("--host", help="Use this machine's client and the published port instead of the node's own client.")
     ] = False,
-) -> None:
+    backup: Annotated[
+        str | None, typer.Option("--backup", metavar="ID|latest", help="Read this backup instead of the stack.")
+    ] = None,
+    at: Annotated[
+        str | None, typer.Option("--at", metavar="TIME", help="Read the end of this second from the archive instead.")
+    ] = None,
+    owner: Annotated[
+        str | None,
+        typer.Option("--owner", metavar="ID", help="With --at: whose archive to read; `archive ranges` shows the ids."),
+    ] = None,
+) -> int:
     """Open redis-cli or valkey-cli, logged in; with arguments, run one command."""
-    access = stack.access()
     command = list(arguments or [])
+    if backup is None and at is None and owner is None:
+        _open_node(stack.access(), command, node, user, host)
+    if node is not None or user != ADMIN:
+        raise UsageError("--backup and --at read a temporary server with one user; leave --node and --user out")
+    if ClientArguments.of(command).snapshot_targets:
+        export = Remedy.EXPORT_BACKUP(stack, f"{stack}-rdb", "--backup", backup or LATEST, when="for the files of a backup")
+        raise UsageError("the temporary server sends no snapshot", export)
+    own_client = _own_client() if host else None
+    report = make_console(stderr=True).print
+    with reading_server(backups_of(stack), report, backup=backup, at=at, owner=owner) as server:
+        return _run_client(server, command, own_client)
+
+
+def _open_node(access: Access, command: list[str], node: str | None, user: str, host: bool) -> NoReturn:
+    given = ClientArguments.of(command)
+    reads_one_shard = node is None and len(access.inventory.shards) > 1
+    require_whole_snapshot(access.inventory.stack, given, is_own_client=host, reads_one_shard=reads_one_shard)
     if redirects_to_loopback(access) and not host:
         if command:
             node = node or node_of_keys(access, command)
         else:
             print("note: keys of other shards are answered with MOVED; with --host, the client follows that", file=sys.stderr)
     entry = access.inventory.node(node or default_node(access))
-    environment = {**os.environ, **dict.fromkeys(PASSWORD_VARIABLES, access.credentials.password(user))}
+    if reads_one_shard and not KEY_LISTINGS.isdisjoint(given.options):
+        print(f"note: these are only the keys of {entry.name}; --node reads another shard", file=sys.stderr)
+    environment = _with_password(access.credentials.password(user))
     if host:
-        client = next((found for name in CLIENTS if (found := shutil.which(name))), None)
-        if client is None:
-            raise Unreachable(f"neither {' nor '.join(CLIENTS)} is on PATH; install redis-tools, or leave out --host")
         _replace_process(
-            [client, *client_options(access, entry, user, endpoint(entry), readable_ca(access)), *command], environment
+            [_own_client(), *client_options(access, entry, user, endpoint(entry), readable_ca(access)), *command], environment
         )
     require_running(entry.container, access.inventory.engine_address(entry.docker_host))
-    terminal = sys.stdin.isatty() and sys.stdout.isatty()
+    terminal = _is_terminal()
     if not uses_input(command, terminal):
         _replace_input()
     _replace_process(exec_command(access, entry, user, command, terminal), environment)
+
+
+def require_whole_snapshot(stack: str, given: ClientArguments, *, is_own_client: bool, reads_one_shard: bool) -> None:
+    """Raises UsageError if the client would leave a snapshot on the node, or pass one shard off as the whole cluster."""
+    if reads_one_shard and "--rdb" in given.options:
+        reason = "--rdb reads only one shard of a cluster, which you can choose with --node"
+    elif not is_own_client and any(target != "-" for target in given.snapshot_targets):
+        reason = "the client runs in the node's container, and would leave its file there"
+    else:
+        return
+    raise UsageError(
+        reason,
+        Remedy.CREATE_BACKUP(stack, when="to get all data"),
+        Remedy.EXPORT_BACKUP(stack, f"{stack}-rdb", when="after that"),
+    )
+
+
+def _run_client(server: ReadingServer, command: list[str], own_client: str | None) -> int:
+    """Run the client on a temporary server, and return its exit code. This process stays, to remove the server."""
+    login = ["--user", READER, "--no-auth-warning"]
+    environment = _with_password(server.password)
+    if own_client:
+        line = [own_client, "-h", server.host, "-p", str(server.port), *login, *command]
+    else:
+        terminal = _is_terminal()
+        if not uses_input(command, terminal):
+            _replace_input()
+        line = _in_container(LOCAL_HOST, server.container, login, command, terminal)
+    code = subprocess.run(line, env=environment, check=False).returncode
+    return code if code >= 0 else 128 - code  # as a shell reports a signal
+
+
+def _own_client() -> str:
+    for name in CLIENTS:
+        if found := shutil.which(name):
+            return found
+    raise Unreachable(f"neither {' nor '.join(CLIENTS)} is on PATH; install redis-tools, or leave out --host")
+
+
+def _with_password(password: str) -> dict[str, str]:
+    return {**os.environ, **dict.fromkeys(PASSWORD_VARIABLES, password)}
+
+
+def _is_terminal() -> bool:
+    return sys.stdin.isatty() and sys.stdout.isatty()
 
 
 def _replace_input() -> None:

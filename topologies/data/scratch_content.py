@@ -56,8 +56,8 @@ class FilesOnVolume:
     """Files that the server reads, and may change, in `folder` of a Docker volume; they belong to `USER_ID`.
 
     It is a `dump.rdb`; or, with `append_only_folder`, append-only files in a folder of that name below `folder`, which are cut
-    at the end of the Unix second `cut_at`. `slots` are those that its node of a cluster served then. Keys of other slots were on
-    their way in or out, and are dropped: no client could read them there.
+    at the end of the Unix second `cut_at` unless that is 0. `slots` are those that its node of a cluster served then. Keys of
+    other slots were on their way in or out, and are dropped: no client could read them there.
     """
 
     name: str

@@ -253,7 +253,7 @@ def _cut(content: Content | None) -> str:
 
     The base is left to the server, because valkey-check-aof 9.1 takes every base of Valkey 9.1 for damaged.
     """
-    if not isinstance(content, FilesOnVolume) or not content.append_only_folder:
+    if not isinstance(content, FilesOnVolume) or not content.cut_at:
         return ""
     folder = f"{VOLUME_FOLDER}/{content.folder}/{content.append_only_folder}"
     check = "$(command -v redis-check-aof || command -v valkey-check-aof)"

@@ -97,6 +97,14 @@ def reads_data_of(reader: Release, writer: Release) -> bool:
     return writer.name == "redis" and version_key(writer.version) <= version_key(LAST_REDIS_FOR_VALKEY)
 
 
+def oldest_readers(writer: Release) -> list[Release]:
+    """The oldest version of each engine that loads the files of `writer`."""
+    first_valkey = release("valkey", OLDEST_VERSIONS["valkey"])
+    if writer.name == "redis" and reads_data_of(first_valkey, writer):
+        return [writer, first_valkey]
+    return [writer]
+
+
 def version_notes(name: str, version: str, today: date | None = None) -> Iterator[str]:
     """What a user should know about running this version. These are no warnings: a spec must not turn invalid with the date."""
     found, tested = release(name, version), tested_versions(name)

@@ -21,7 +21,7 @@ from tests.unit.observations import (
     watched,
 )
 from topologies.commands._status import data, exit_code_of, size, view
-from topologies.commands.cli import client_options, exec_command, uses_input
+from topologies.commands.cli import client_options, exec_command
 from topologies.errors import ExitCode
 from topologies.health.diagnosing.diagnosis import diagnose_servers
 from topologies.health.diagnosing.node_summary import describe_persistence, summarize_nodes
@@ -140,14 +140,6 @@ def test_the_client_command_holds_no_password_and_follows_slots_only_in_a_cluste
     assert not any("hunter" in word for word in command)
     assert "-c" in client_options(access(CLUSTER), CLUSTER.node("node-2-1"), "admin", None, "ca.crt")
     assert "-c" not in client_options(access(SENTINEL), SENTINEL.node("node-1"), "admin", None, "ca.crt")
-
-
-@pytest.mark.parametrize(
-    ("arguments", "reads"),
-    [("GET k", False), ("SET k -x", False), ("--raw -n 1 GET k", False), ("-n 1", True), ("-x SET k", True), ("--pipe", True)],
-)
-def test_a_single_command_leaves_standard_input_to_the_calling_script(arguments, reads) -> None:
-    assert uses_input(arguments.split(), terminal=False) == reads
 
 
 def test_a_sentinel_is_talked_to_on_its_own_port_and_a_pipe_gets_no_terminal() -> None:

@@ -161,7 +161,7 @@ class JobContext:
         """
         if entry.manifest is None:
             return None
-        read = uncached.read_text if uncached else self._text
+        read = uncached.read_text if uncached else self.text
         with ThreadPoolExecutor(1) as beside:  # each start of restic takes half a second
             digest = beside.submit(read, entry.digest, "digest.json") if entry.digest else None
             found = Manifest.model_validate_json(read(entry.manifest, MANIFEST_FILE))
@@ -189,7 +189,7 @@ class JobContext:
             return "its last verification failed; verify it again to see why"
         return ""
 
-    def _text(self, snapshot: str, file: str) -> str:
+    def text(self, snapshot: str, file: str) -> str:
         """A small file of the repository. Entries never change, so each is read once."""
         cached = self.home.folder / "manifests" / f"{snapshot}.json"
         if not cached.exists():

@@ -40,7 +40,7 @@ from topologies.backup.point_in_time.archive_repository import ArchiveRepository
 from topologies.backup.point_in_time.archiver import archive_repository
 from topologies.backup.point_in_time.missing_pieces import describe_missing, without_files
 from topologies.backup.point_in_time.restore_plan import NodeArchive
-from topologies.backup.repository import checks, pruning, verification
+from topologies.backup.repository import checks, pruning, rehearsals, verification
 from topologies.backup.repository.catalogue import BackupEntry
 from topologies.backup.repository.exported_key import export_key, import_key
 from topologies.backup.repository.failed_readings import ARCHIVE
@@ -310,6 +310,7 @@ HANDLERS: dict[type[Request[Any]], Callable[[JobContext, Any], object]] = {
     protocol.Create: do_create,
     protocol.CreateAndCopy: do_create_and_copy,
     protocol.ListBackups: do_list,
+    protocol.ListRehearsals: rehearsals.list_rehearsals,
     protocol.Show: do_show,
     protocol.Choose: do_choose,
     protocol.Verify: verification.verify,

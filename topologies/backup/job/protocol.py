@@ -1,7 +1,7 @@
 """The messages between a command and a backup job in its container. Each is one line of JSON, except a `Chunk`.
 
 The command sends the job's code, a `JobSetup` and a `Request`. The job answers with `Message`s, and ends with `Done` or `Failed`.
-After `Choose` and `CreateAndCopy`, it waits for a second request.
+After `Choose`, `CreateAndCopy` and `ListRehearsals`, it waits for a second request.
 Both sides run the same release, so the format may change freely.
 """
 
@@ -13,6 +13,7 @@ from typing import IO, Any, ClassVar, Literal, get_args
 from pydantic import BaseModel, ConfigDict, Field, TypeAdapter
 
 from topologies.backup.point_in_time.restore_plan import NodeArchive
+from topologies.backup.rehearsal_result import Rehearsal
 from topologies.backup.repository.catalogue import shard_file
 from topologies.backup.repository.manifest import Manifest, ShardRecord
 from topologies.spec.fields.backup import BackupSettings
@@ -142,6 +143,13 @@ class CreateAndCopy(Request[Manifest]):
 @dataclass(frozen=True)
 class ListBackups(Request[list[BackupSummary]]):
     pass
+
+
+@dataclass(frozen=True)
+class ListRehearsals(Request[list[Rehearsal]]):
+    """Get the last rehearsal of each backup, the newest last. Then wait for the `ListBackups` or `Show` that they belong to."""
+
+    is_last = False
 
 
 @dataclass(frozen=True)

@@ -51,6 +51,8 @@ class BackupEntry:
     owner: str = ""
     is_suspect: bool | None = None
     has_failed_data: bool = False
+    rehearsal: str | None = None
+    """The entry id of its last rehearsal, passed or failed."""
 
     @property
     def is_restorable(self) -> bool:
@@ -90,6 +92,7 @@ def _entry(identity: str, stack: str, group: list[RepositoryEntry]) -> BackupEnt
     verdict = manifest.tags.get("suspect", "") if manifest else ""
     verification = last("verification")
     acceptance = last("acceptance")
+    rehearsal = last("rehearsal")
     refuted = ended("verification", "failed")
     has_failed_data = verification is not None and verification.tags.get("step") == DATA_STEP
     if has_failed_data and refuted and acceptance and acceptance.time > refuted:
@@ -108,6 +111,7 @@ def _entry(identity: str, stack: str, group: list[RepositoryEntry]) -> BackupEnt
         owner=next((one.tags["owner"] for one in group if "owner" in one.tags), ""),
         is_suspect=False if acceptance else {"yes": True, "no": False}.get(verdict),
         has_failed_data=has_failed_data,
+        rehearsal=rehearsal.id if rehearsal else None,
     )
 
 

@@ -37,16 +37,20 @@ def _estimate_expired(manifest: Manifest, shard: ShardRecord, now: float) -> int
 
 
 def count_expired(access: Access, node: NodeEntry) -> int:
-    """How many keys have expired on a primary since its start, or while it loaded its file.
+    """How many keys have expired on a primary since its start, or while it loaded its file."""
+    with node_client(access, node, single_connection_client=True) as client:
+        return expire_keys(client)
+
+
+def expire_keys(client: Any) -> int:
+    """Make a primary delete its expired keys, and return how many it has deleted since its start. Changes the client's database.
 
     A server that loads an append-only file keeps expired keys, and counts them, until it looks at them. SCAN makes it look.
     """
-    client: Any = node_client(access, node, single_connection_client=True)
-    with client:
-        for name, counts in client.info("keyspace").items():
-            if not counts["expires"]:
-                continue
-            client.select(int(name.removeprefix("db")))
-            for _ in client.scan_iter(count=SCAN_COUNT):
-                pass
-        return int(client.info("stats")["expired_keys"]) + int(client.info("persistence")["rdb_last_load_keys_expired"])
+    for name, counts in client.info("keyspace").items():
+        if not counts["expires"]:
+            continue
+        client.select(int(name.removeprefix("db")))
+        for _ in client.scan_iter(count=SCAN_COUNT):
+            pass
+    return int(client.info("stats")["expired_keys"]) + int(client.info("persistence")["rdb_last_load_keys_expired"])

@@ -13,7 +13,6 @@ import redis
 
 from topologies.backup.job.protocol import ImportKey, Record, Show
 from topologies.backup.job.run_job import run_job
-from topologies.backup.repository.manifest import Manifest
 from topologies.backup.restore.by_files import FileRestoreResult
 from topologies.backup.restore.digest_check import verify_digest
 from topologies.backup.restore.into_running_stack import restore
@@ -41,12 +40,14 @@ KEY_PURPOSE = "key rehearsal"
 ANY_STACK = "any"
 """A placeholder, because the stack's name is known only after the key is decrypted."""
 KEYS_TO_TRY = 200
-METHODS = {
-    "files": "by its files",
-    "streamed-files": "by its files, streamed as to several hosts",
-    "keys": "key by key",
-}
-"""How a backup can be restored: the values of `method` in the outcome, and their wording."""
+
+
+class RehearsalFailed(CheckFailed):
+    """`outcome` has what was measured, the `failed_check` and the `reason`."""
+
+    def __init__(self, outcome: dict[str, Any], cause: ToolkitError) -> None:
+        super().__init__(f"the rehearsal of backup {outcome['id']} failed: ", cause)
+        self.outcome = outcome
 
 
 @contextmanager
@@ -69,14 +70,23 @@ def opened_with_key(key: str, passphrase: str) -> Iterator[StackBackups]:
 def rehearse(backups: StackBackups, spec: Mapping[str, Any] | None, backup: str, report: Report) -> dict[str, Any]:
     """Restore `backup` into a temporary stack and use it; returns what was measured, after noting it in the catalogue.
 
-    The temporary stack is made from `spec`, as an inventory has it, or from the one in the backup. Raises CheckFailed when the
-    restore fails, or takes longer than `backup.objectives.rto_seconds`, Busy while another rehearsal of the stack runs.
+    The temporary stack is made from `spec`, as an inventory has it, or from the one in the backup. Raises RehearsalFailed when
+    the restore fails, or takes longer than `backup.objectives.rto_seconds`, Busy while another rehearsal of the stack runs.
     """
     manifest = run_job(backups, Show(backup))
 
     engine = backups.access.inventory.engine if spec and backups.access else None
     real_spec = spec or manifest.spec
     copied = copied_spec({**real_spec, "objectives": {}}, engine)
+    limit = stored_spec(real_spec).backup.objectives.rto_seconds  # an exported key has no objectives
+    outcome: dict[str, Any] = {
+        "id": manifest.id,
+        "stack": manifest.stack,
+        "topology": manifest.topology,
+        "engine": f"{manifest.engine} {manifest.version}",
+        "rto_limit_seconds": limit or None,
+    }
+    check = "restore"
     began = time.monotonic()
     try:
         with (
@@ -95,23 +105,23 @@ def rehearse(backups: StackBackups, spec: Mapping[str, Any] | None, backup: str,
             done = restore(backups, temporary.access, manifest, report, options=options)
             if isinstance(done, FileRestoreResult) and done.unproven:
                 raise Undetermined(f"its data could not be compared with the digest: {done.unproven}")
-            outcome = _outcome(manifest, done, up_seconds, restore_seconds=time.monotonic() - restore_began)
+            outcome |= _measurements(done, up_seconds, restore_seconds=time.monotonic() - restore_began)
+            check = "use"
             _use_as_application(temporary.access)
-            limit = stored_spec(real_spec).backup.objectives.rto_seconds  # an exported key has no objectives
+            check = "time"
             if limit and outcome["rto_seconds"] > limit:
                 raise CheckFailed(f"it took {outcome['rto_seconds']:.1f} s, backup.objectives.rto_seconds is {limit:g}")
-    except (Busy, NoTunnel):  # neither is a failure of this backup
+    except Busy, NoTunnel:  # neither is a failure of this backup
         raise
     except ToolkitError as error:
-        run_job(backups, Record(manifest.id, "rehearsal", "failed", {"reason": str(error)}))
-        raise CheckFailed(f"the rehearsal of backup {manifest.id} failed: ", error) from None
+        outcome |= {"failed_check": check, "reason": str(error)}
+        run_job(backups, Record(manifest.id, "rehearsal", "failed", outcome))
+        raise RehearsalFailed(outcome, error) from None
     run_job(backups, Record(manifest.id, "rehearsal", "passed", outcome))
     return outcome
 
 
-def _outcome(
-    manifest: Manifest, done: FileRestoreResult | CopyResult, up_seconds: float, restore_seconds: float
-) -> dict[str, Any]:
+def _measurements(done: FileRestoreResult | CopyResult, up_seconds: float, restore_seconds: float) -> dict[str, Any]:
     if isinstance(done, CopyResult):
         method = "keys"
         steps = {"fetched": done.loaded_seconds, "loaded": done.streamed_seconds, "open": restore_seconds}
@@ -119,7 +129,6 @@ def _outcome(
         method = "streamed-files" if done.is_streamed else "files"
         steps = {"fetched": done.fetched_seconds, "loaded": done.loaded_seconds, "open": done.open_seconds}
     return {
-        "id": manifest.id,
         "method": method,
         "keys": done.key_count,
         "digest_keys": done.comparison.compared if done.comparison else None,

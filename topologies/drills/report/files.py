@@ -58,12 +58,18 @@ def _try_reserve(directory: Path, descriptor: int) -> bool:
         return True
 
 
-def new_history(directory: Path) -> None:
-    """Replace an earlier report by an empty history. Raises InvalidInput if that is not possible."""
-    create_folder(directory)
+def remove_report(directory: Path) -> None:
+    """Remove the files of an earlier report. Raises InvalidInput if that is not possible."""
     with _refuse_folder(directory):
         for name in REPORT_FILES:
             (directory / name).unlink(missing_ok=True)
+
+
+def new_history(directory: Path) -> None:
+    """Replace an earlier report by an empty history. Raises InvalidInput if that is not possible."""
+    create_folder(directory)
+    remove_report(directory)
+    with _refuse_folder(directory):
         (directory / HISTORY).touch()
 
 

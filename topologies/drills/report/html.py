@@ -63,7 +63,7 @@ def format_number(value: float, unit: str) -> str:
 
 
 @cache
-def _environment() -> Environment:
+def environment() -> Environment:
     environment = Environment(
         loader=FileSystemLoader(TEMPLATES), autoescape=True, undefined=StrictUndefined, trim_blocks=True, lstrip_blocks=True
     )
@@ -84,7 +84,7 @@ def render(journal: Journal) -> str:
     repetitions = journal.repetitions
     refused = next((figure for figure in journal.figures if figure.name == "writes refused"), None)
     with_workloads = [repetition for repetition in repetitions if repetition.uses]
-    return _environment().get_template("report.html").render(
+    return environment().get_template("report.html").render(
         journal=journal,
         headline=HEADLINES[journal.word],
         icon=ICONS[journal.result],
