@@ -50,7 +50,6 @@ lazy from topologies.backup.verified_backup import create_verified
 lazy from topologies.commands._backup_tables import print_backup, print_backups, print_export
 lazy from topologies.data.digest import Comparison, compare_copies, of_data
 lazy from topologies.drills.report import rehearsal as rehearsal_report
-lazy from topologies.stack.spec_project import SpecStack
 lazy from topologies.stack.stack import Stack
 lazy from topologies.util.progress import Report
 lazy from topologies.util.user_files import read_piped_text, read_user_text
@@ -67,7 +66,7 @@ def backups_of(stack: Stack) -> StackBackups:
     try:
         access = stack.access()
     except Unreachable:
-        if not (isinstance(stack, SpecStack) and stack.config.file.exists()):
+        if not stack.is_configured:
             raise
         return StackBackups(stack.name, stack.spec().backup, configured_owner=stack.owner)
     return StackBackups(stack.name, access.inventory.declared.backup, access)

@@ -40,7 +40,10 @@ GROUPS = {
         "compose": Listed(
             "Replace the Redis of a Compose project with a stack.", ("--stack shop", "--stack shop --service cache")
         ),
-        "cli": Listed("Open redis-cli or valkey-cli on a node.", ("--stack cluster", "--stack cluster INFO replication")),
+        "cli": Listed(
+            "Open redis-cli or valkey-cli on a node or a backup.",
+            ("--stack cluster", "--stack cluster INFO replication", "--stack cluster --backup latest GET order:17"),
+        ),
     },
     "Observe": {
         "ls": Listed("List all stacks with their verdict.", ("--json",)),
@@ -66,7 +69,7 @@ GROUPS = {
         "recover": Listed("Repair Pulumi's state after an interruption.", ("--stack cluster",)),
     },
     "Move data": {
-        "backup": Listed("Make, list, verify and prune backups.", ("create --stack cluster", "list --stack cluster")),
+        "backup": Listed("Make, list, verify, export and prune backups.", ("create --stack cluster", "list --stack cluster")),
         "restore": Listed(
             "Bring back the data of a backup or a point in time.",
             ("--stack cluster --accept-loss", "--stack cluster --at 2026-05-04T12:00:00Z --into copy"),
