@@ -18,14 +18,21 @@ end_forked_children() {
     for child in $(server_processes); do kill -KILL "$child" 2>/dev/null; done
 }
 
+# Prints the container's memory limit if the kernel has killed one of its processes for it. False if it has not.
+exceeded_memory_limit() {
+    local cgroup=/sys/fs/cgroup
+    grep -qs '^oom_kill [1-9]' "$cgroup/memory.events" "$cgroup/memory/memory.oom_control" || return 1
+    cat "$cgroup/memory.max" "$cgroup/memory/memory.limit_in_bytes" 2>/dev/null
+    return 0
+}
+
 # record_crash STATUS: adds "TIME SIGNAL LIMIT" for topologies/health/observing/crashes.py. LIMIT is the container's memory limit if the
 # kernel has killed the server, and else 0. Any other SIGKILL comes from a person or a drill.
 record_crash() {
-    local signal=$(($1 - 128)) limit=0 cgroup=/sys/fs/cgroup
+    local signal=$(($1 - 128)) limit=0
     [ "$signal" -gt 0 ] || return 0
     if [ "$signal" -eq 9 ]; then
-        grep -qs '^oom_kill [1-9]' "$cgroup/memory.events" "$cgroup/memory/memory.oom_control" || return 0
-        limit=$(cat "$cgroup/memory.max" "$cgroup/memory/memory.limit_in_bytes" 2>/dev/null)
+        limit=$(exceeded_memory_limit) || return 0
         say "the kernel has killed the server, because it was out of memory"
     fi
     {

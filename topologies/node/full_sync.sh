@@ -114,22 +114,27 @@ is_review_needless() {
 # keep_replaced_files INFO HISTORY RECEIVED PINNED_RECEIVED: keeps the pinned files, which are of that history, if a full sync has
 # replaced their data. False if that fails.
 keep_replaced_files() {
-    local info="$1" history="$2" received="$3" received_before="$4"
+    local info="$1" history="$2" received="$3" received_before="$4" verdict
     if [ -e "$DATA/fenced" ]; then # a restore replaces them on purpose
         return 0
     fi
     if continues_history "$info" "$history" "$received" "$received_before" || has_only_changed_id "$info"; then
+        if [ "$received" = replica ] && [ "$received_before" != replica ]; then # A former primary has needed no full sync.
+            note_verdict "$history" covered
+        fi
         return 0
     fi
     if [ ! -e "$HISTORIES/$history.reached" ]; then
         learn_reach "$history" "$PEERS" # A cluster moves replicas between shards, so any primary may have this history.
     fi
     if [ -e "$HISTORIES/$history.reached" ] || [ -e "$HISTORIES/$history.covered" ] || [ "$pinned_parent" = none ]; then
-        keep_pinned_files "$(verdict_on "$PINNED" "$history")"
+        verdict=$(verdict_on "$PINNED" "$history")
     else
         learn_reach "${pinned_parent#*@}" "$PEERS"
-        keep_pinned_files "$(verdict_after_promotion "$PINNED" "$pinned_parent")"
+        verdict=$(verdict_after_promotion "$PINNED" "$pinned_parent")
     fi
+    note_verdict "$history" "$verdict"
+    keep_pinned_files "$verdict"
 }
 
 # renew_pin INFO RECEIVED PINNED_HISTORY PINNED_PARENT: commits the new links, with what the server says about its data.

@@ -152,6 +152,7 @@ yield_to() {
             break
         elif set_role 127.0.0.1 "may_follow $peer $history" "$peer $LINK_PORT"; then
             say "the sentinels have replaced this node with $peer: following it"
+            note_deposition "$peer"
         else
             break
         fi

@@ -75,6 +75,7 @@ record_samples() {
         fi
         if [ "$name" = master_repl_offset ]; then
             tend_links "$role" "$history" "$term_seconds"
+            watch_role
         fi
         if [ "$now" != "$ticked_at" ]; then
             ticked_at=$now

@@ -39,6 +39,7 @@ prepare_container() {
     mkdir -p "$RUN" || die "cannot create $RUN"
     true > "$WAITING" # only a supervisor of an earlier release has no such file
     limit_core_dumps
+    note_missed_end
     stay_down_if_forgotten
     remove_leftovers
     set_aside_files_of_former_node
@@ -144,6 +145,7 @@ after_data_server() {
 
 # The run
 
+trap note_failed_start EXIT
 prepare_container
 if [ "$KIND" = sentinel ]; then
     write_sentinel_conf
@@ -157,6 +159,8 @@ fi
 remember held continues || die "cannot write to $RUN"
 
 unset starting_shell
+trap - EXIT
+note_start
 "$@" &
 server=$!
 trap on_stop TERM INT
@@ -180,8 +184,14 @@ done
 
 if [ -n "$stopping" ]; then
     say "stopped with status $status"
+    note_stop "$status"
+else
+    crashed_at=$(event_time)
 fi
 if [ "$KIND" != sentinel ]; then
     after_data_server "$status"
+fi
+if [ -n "${crashed_at:-}" ]; then # only now, because the failover must not wait for the disk
+    note_crash "$crashed_at" "$status"
 fi
 exit "$status"

@@ -11,7 +11,7 @@ from topologies.paths import NODE_SCRIPTS
 from topologies.servers.resp import packed
 
 STUBS = """
-. "$scripts/data_files.sh"; . "$scripts/kept_files.sh"
+. "$scripts/data_files.sh"; . "$scripts/kept_files.sh"; . "$scripts/events.sh"
 say() { :; }; last_append_only() { echo "$AOF"; }; declared_persistence() { echo yes; }
 own_title() { :; }; whole_lines() { cat "$1"; }
 field() { sed -n "s/^$1://p"; }

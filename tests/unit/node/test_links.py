@@ -9,7 +9,7 @@ from topologies.paths import NODE_SCRIPTS
 PRELUDE = """
 scripts=$0 config=. PATH=$PATH:$PWD
 . "$0/load.sh"
-DATA=. RUN=. REDIALLING=redialling FORGOTTEN=forgotten LAST_VERDICT=verdict
+DATA=. EVENTS=events INCIDENT=incident RUN=. REDIALLING=redialling FORGOTTEN=forgotten LAST_VERDICT=verdict
 NODE=node-1 STACK=shop KIND=sentinel TOPOLOGY=sentinel ADDRESS=me PORT=1 LINK_PORT=1 SENTINELS='s1 s2 s3' FAILOVER_BOUND_SECONDS=9
 HOST=a HOSTS=a,b,c OTHERS='peer@b:1 @c:1' history=ours primary_seconds=100 link_primary=peer server=$$
 sleep() { [ "$1" != 0.1 ] || exit; }

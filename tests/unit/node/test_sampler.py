@@ -85,4 +85,4 @@ def test_only_a_broken_link_starts_a_job(sample, topology, reply, jobs, through)
 
 def test_only_a_node_that_hears_from_nobody_asks_whether_its_host_is_forgotten(sample):
     lines = sample(info(lags={FIRST: 0}), replica(), info(lags={}), topology="cluster", variables="HOSTS=a,b")
-    assert lines.count("stop_if_forgotten") == 1 and lines[-1] == "stop_if_forgotten"
+    assert lines.count("stop_if_forgotten") == 1 and lines[-2:] == ["stop_if_forgotten", f"note_promotion {FIRST}"]

@@ -7,14 +7,15 @@ import pytest
 
 from topologies.paths import NODE_SCRIPTS
 
-CHECKS = "restrict_data_folder stay_down_if_forgotten remove_leftovers set_aside_files_of_former_node"
+CHECKS = "restrict_data_folder note_missed_end stay_down_if_forgotten remove_leftovers set_aside_files_of_former_node"
 PREPARES = (
     "restore_original_increments set_aside_unused_files repair_cluster_state fail_over_after_crash cut_zero_tail "
     "prune_kept_files pin_at_start settle_role correct_field_expiries write_identity"
 )
 OTHER_STEPS = (
     "write_sentinel_conf start_watcher stop_watcher note_modules hand_over rewrite_field_expiries review_pin_before_stop "
-    "pin_at_stop linger record_heartbeat record_crash close_log_holes cut_empty_stream_nodes set_aside_damaged_files run_job"
+    "pin_at_stop linger record_heartbeat record_crash close_log_holes cut_empty_stream_nodes set_aside_damaged_files run_job "
+    "note_start note_stop note_crash note_failed_start"
 )
 LOAD = f"""
 DATA=$PWD/data RUN=$PWD/run LAST_OFFSET=$PWD/data/last-offset PINNED=pinned WAITING=waiting
@@ -24,7 +25,7 @@ done
 say() {{ :; }}; die() {{ exit 78; }}; await() {{ :; }}; module_arguments() {{ :; }}; dated_server_conf() {{ echo server.conf; }}
 has_left() {{ false; }}; may_load_modules() {{ false; }}; keeps_stale_votes() {{ false; }}
 server_binary() {{ echo "$PWD/server"; }}
-remember() {{ :; }}; start_revocations() {{ :; }}
+event_time() {{ echo TIME; }}; remember() {{ :; }}; start_revocations() {{ :; }}
 # The server ends only after the supervisor has begun to wait for it.
 wait() {{ true > awaited; command wait "$@"; }}
 """
@@ -35,16 +36,17 @@ until [ -e awaited ]; do sleep 0.02; done
 kill "$PPID"
 while sleep 0.02; do :; done
 """
-STARTS = f"{CHECKS} {PREPARES} start_watcher"
+STARTS = f"{CHECKS} {PREPARES} note_start start_watcher"
 HANDS_OVER = "stop_watcher hand_over rewrite_field_expiries review_pin_before_stop"
-STOPPED = "record_heartbeat clean pin_at_stop linger set_aside_unused_files"
+STOPPED = "note_stop 0 record_heartbeat clean pin_at_stop linger set_aside_unused_files"
 ELECTS = "stop_watcher fail_over_after_crash record_crash"
 CANNOT_LOAD = f"{STARTS} {ELECTS} 1 restore_original_increments"
+REFUSED = "restrict_data_folder note_missed_end stay_down_if_forgotten note_failed_start"
 LEFT, NO_HOLE = "has_left() { true; }", "close_log_holes() { false; }"
 CASES = {
     # name: further definitions, how the server ends, its status, the steps, whether the volume keeps its data
     "a stop": ("", "stop", 0, f"{STARTS} {HANDS_OVER} {STOPPED}", True),
-    "a stop that fails to save": ("", "stop", 1, f"{STARTS} {HANDS_OVER} linger set_aside_unused_files", True),
+    "a stop that fails to save": ("", "stop", 1, f"{STARTS} {HANDS_OVER} note_stop 1 linger set_aside_unused_files", True),
     "a stop with modules": (
         "may_load_modules() { true; }",
         "stop",
@@ -53,25 +55,26 @@ CASES = {
         True,
     ),
     "a stop after it has left": (LEFT, "stop", 0, f"{STARTS} stop_watcher review_pin_before_stop {STOPPED}", False),
-    "a crash after it has left": (LEFT, "exit", 139, f"{STARTS} {ELECTS} 139", True),
-    "SHUTDOWN": ("", "exit", 0, f"{STARTS} record_heartbeat clean {ELECTS} 0", True),
-    "a crash": (NO_HOLE, "exit", 137, f"{STARTS} {ELECTS} 137", True),
-    "a hole in the log": ("", "exit", 1, f"{CANNOT_LOAD} close_log_holes", True),
-    "an empty node in a stream": (NO_HOLE, "exit", 1, f"{CANNOT_LOAD} cut_empty_stream_nodes", True),
+    "a crash after it has left": (LEFT, "exit", 139, f"{STARTS} {ELECTS} 139 note_crash TIME 139", True),
+    "SHUTDOWN": ("", "exit", 0, f"{STARTS} record_heartbeat clean {ELECTS} 0 note_crash TIME 0", True),
+    "a crash": (NO_HOLE, "exit", 137, f"{STARTS} {ELECTS} 137 note_crash TIME 137", True),
+    "a hole in the log": ("", "exit", 1, f"{CANNOT_LOAD} close_log_holes note_crash TIME 1", True),
+    "an empty node in a stream": (NO_HOLE, "exit", 1, f"{CANNOT_LOAD} cut_empty_stream_nodes note_crash TIME 1", True),
     "other damage": (
         f"{NO_HOLE}; cut_empty_stream_nodes() {{ false; }}",
         "exit",
         1,
-        f"{CANNOT_LOAD} set_aside_damaged_files",
+        f"{CANNOT_LOAD} set_aside_damaged_files note_crash TIME 1",
         True,
     ),
-    "a sentinel stops": (f"KIND=sentinel; {LEFT}", "stop", 0, f"{CHECKS} write_sentinel_conf", True),
-    "a sentinel crashes": ("KIND=sentinel", "exit", 1, f"{CHECKS} write_sentinel_conf", True),
+    "a start that is refused": ("remove_leftovers() { die; }", "exit", 78, REFUSED, True),
+    "a sentinel stops": (f"KIND=sentinel; {LEFT}", "stop", 0, f"{CHECKS} write_sentinel_conf note_start note_stop 0", True),
+    "a sentinel crashes": ("KIND=sentinel", "exit", 1, f"{CHECKS} write_sentinel_conf note_start note_crash TIME 1", True),
     "a sentinel has jobs": (
         "KIND=sentinel HOSTS=a,b; keeps_stale_votes() { true; }",
         "exit",
         0,
-        f"{CHECKS} write_sentinel_conf run_job watch_quorum run_job watch_stale_votes",
+        f"{CHECKS} write_sentinel_conf note_start run_job watch_quorum run_job watch_stale_votes note_crash TIME 0",
         True,
     ),
 }

@@ -1,0 +1,80 @@
+"""What a node notes for `events` (events.sh, event_files.sh), run in real shells."""
+
+import subprocess
+import time
+
+import pytest
+
+from topologies.events.event import parse_records
+from topologies.paths import NODE_SCRIPTS
+
+PRELUDE = """
+scripts=$0 DATA=$PWD ADDRESS=10.0.0.1 SHARD_PEERS=10.0.0.2 TOPOLOGY=sentinel PORT=1
+RUNNING=running LAST_OFFSET=last-offset HISTORIES=histories PINNED=pinned MANIFEST=manifest
+. "$0/events.sh"
+now_ms() { echo $(($(date +%s) * 1000)); }
+ask() { :; }; field() { echo former-history; }; run_job() { "$@"; }
+"""
+
+
+@pytest.fixture
+def run(tmp_path):
+    def run(script: str, subject: str = "runs"):
+        done = subprocess.run(
+            ["sh", "-uc", PRELUDE + script, NODE_SCRIPTS], cwd=tmp_path, capture_output=True, text=True, check=False
+        )
+        assert (done.returncode, done.stderr) == (0, "")
+        file = tmp_path / "events" / subject
+        return list(parse_records("node-1", file.read_text())) if file.exists() else []
+
+    return run
+
+
+def test_only_a_run_without_an_end_counts_as_killed(run, tmp_path):
+    records = run("note_missed_end; note_start; note_stop 0; note_missed_end; note_start")
+    assert [record.kind for record in records] == ["started", "stopped", "started"]
+    assert not (tmp_path / "events/incident").exists()
+
+    killed = run("note_missed_end; note_missed_end")[3:]
+    assert [record.kind for record in killed] == ["killed"]
+    assert killed[0].number("seen_at") == pytest.approx(time.time(), abs=60)
+    assert (tmp_path / "events/incident").exists()
+
+
+def test_a_run_of_an_earlier_release_counts_as_killed_by_its_own_marker(run):
+    assert [record.kind for record in run("touch running; mkdir events; note_missed_end")] == ["killed"]
+
+
+def test_a_crash_loop_pushes_out_no_earlier_run(run, tmp_path):
+    loop = 'EVENT_FILE_BYTES=1000; note_event runs 5 started; now=$(date +%s); for _ in $(seq 60); do note_crash "$now" 139; done'
+    records = run(loop)
+    assert (records[0].at, len(records)) == (5, 13)
+    assert sum(file.stat().st_size for file in (tmp_path / "events").glob("runs.burst*")) < 2200
+
+
+def test_a_volume_that_takes_nothing_disturbs_nobody(run, tmp_path):
+    (tmp_path / "events").write_text("no folder")
+    assert run("set -e; note_start; note_handover 10.0.0.2; note_verdict id covered; mark_incident") == []
+
+
+@pytest.mark.parametrize(("answer", "stepped_down"), [("slave", "yes"), ("", "no"), ("BUSY", "no")])
+def test_a_promotion_is_noted_once_with_what_the_former_primary_says(run, tmp_path, answer, stepped_down):
+    samples = "for link_primary in '' 10.0.0.3 10.0.0.2 '' ''; do watch_role; done"
+    (record,) = run(f"role_of() {{ echo {answer}; }}; {samples}", "roles")
+    assert record.fields == {"former": "10.0.0.2", "history": "former-history", "stepped_down": stepped_down}
+    assert (tmp_path / "events/incident").exists() == (stepped_down == "no")
+
+
+@pytest.mark.parametrize("state", ["touch fenced", "TOPOLOGY=cluster; me() { echo id address myself,master - 0 0 0 connected; }"])
+def test_a_restore_and_a_node_that_leaves_a_cluster_are_no_promotion(run, state):
+    assert run(f"{state}; note_promotion 10.0.0.2", "roles") == []
+
+
+@pytest.mark.parametrize(
+    ("files", "verdict", "kind"),
+    [("manifest", "covered", "covered"), ("dump.rdb", "covered", "unknown"), ("manifest", "", "unknown"),
+     ("dump.rdb", "lacking 70 id 1 2", "lacking")],
+)  # fmt: skip
+def test_only_a_log_rules_out_lost_writes(run, files, verdict, kind):
+    (record,) = run(f"mkdir pinned; touch pinned/{files}; note_verdict id '{verdict}'", "writes")
+    assert (record.kind, record.number("bytes")) == (kind, 70 if kind == "lacking" else None)

@@ -1,0 +1,154 @@
+# Notes when this node starts, ends and changes its role, for topologies/events/node_events.py (docs/decisions/events.md).
+# Nothing here runs while the node is idle, and a record that cannot be written is left out.
+. "$scripts/event_files.sh"
+OPEN_RUN=$EVENTS/open-run # exists from the record of a start until that of its end
+INCIDENT=$EVENTS/incident # `status` reads the records only if this file is new
+STEP_DOWN_SECONDS=5
+
+# Prints the Unix time. The `date` of busybox may not know fractions of a second.
+event_time() {
+    local now
+    now=$(date +%s.%N)
+    case ${now#*.} in
+        '' | *[!0-9]*) echo "${now%%.*}" ;;
+        *) echo "${now%??????}" ;;
+    esac
+}
+
+# note_event SUBJECT TIME KIND [NAME=VALUE…]: no value may contain a quote or a backslash.
+note_event() {
+    local subject="$1" record="{\"at\":$2,\"kind\":\"$3\"" pair
+    shift 3
+    for pair; do
+        record="$record,\"${pair%%=*}\":\"${pair#*=}\""
+    done
+    append_event "$subject" "$record}" 2>/dev/null || :
+}
+
+mark_incident() { touch "$INCIDENT" 2>/dev/null || :; }
+
+# Runs
+
+# Prints when the last run has last recorded a sample. A node without peers records none while it is idle.
+last_sign_of_life() {
+    [ -n "$SHARD_PEERS" ] || return 0
+    stat -c %Y "$OPEN_RUN" "$LAST_OFFSET" "$HISTORIES"/* 2>/dev/null | sort -n | tail -n 1
+}
+
+# For a start, before it changes a file: the whole container may have been killed, and then nobody has noted that.
+note_missed_end() {
+    local seen_at
+    if [ -e "$EVENTS/runs" ]; then
+        [ -e "$OPEN_RUN" ] || return 0
+    else # The last run was one of a release without these records.
+        [ -e "$RUNNING" ] || return 0
+    fi
+    seen_at=$(last_sign_of_life)
+    note_event runs "$(event_time)" killed "seen_at=$seen_at"
+    rm -f "$OPEN_RUN"
+    mark_incident
+}
+
+note_start() {
+    note_event runs "$(event_time)" started "address=$ADDRESS"
+    touch "$OPEN_RUN" 2>/dev/null || :
+}
+
+note_failed_start() { note_event runs "$(event_time)" refused; }
+
+# note_stop STATUS
+note_stop() {
+    local status="$1"
+    note_event runs "$(event_time)" stopped "status=$status"
+    rm -f "$OPEN_RUN"
+}
+
+# note_crash TIME STATUS: for a server that has ended without a signal to its container. With status 0, a client has sent SHUTDOWN.
+note_crash() {
+    local ended_at="$1" status="$2" limit=''
+    if [ "$status" -eq 137 ]; then
+        limit=$(exceeded_memory_limit)
+    fi
+    note_event runs "$ended_at" crashed "status=$status" "memory_limit=$limit"
+    rm -f "$OPEN_RUN"
+    mark_incident
+}
+
+# Roles
+
+# For the sampler, which calls it with each sample. Only this function sets `followed`, the primary in the sample before.
+watch_role() {
+    if [ -n "${followed:-}" ] && [ -z "$link_primary" ]; then
+        run_job note_promotion "$followed"
+    fi
+    followed=$link_primary
+}
+
+# has_stepped_down FORMER_PRIMARY: true if it is alive, and becomes a replica as it does in a switchover.
+has_stepped_down() {
+    local former="$1" until_ms
+    until_ms=$(($(now_ms) + STEP_DOWN_SECONDS * 1000))
+    while [ "$(now_ms)" -lt "$until_ms" ]; do
+        case $(role_of "$former") in
+            slave) return 0 ;;
+            master) sleep 0.2 ;;
+            *) return 1 ;;
+        esac
+    done
+    return 1
+}
+
+# A node that leaves a cluster becomes a primary without slots.
+has_own_slots() { me CLUSTER NODES | grep 'myself,master' | cut -d ' ' -f 9- | grep -q .; }
+
+# note_promotion FORMER_PRIMARY
+note_promotion() {
+    local former="$1" promoted_at history stepped_down=no
+    promoted_at=$(event_time)
+    if [ -e "$DATA/fenced" ]; then # A restore sets the roles anew.
+        return 0
+    fi
+    if [ "$TOPOLOGY" = cluster ] && ! has_own_slots; then
+        return 0
+    fi
+    history=$(ask monitor 127.0.0.1 "$PORT" INFO replication | field master_replid2)
+    case $former in
+        127.0.0.1 | *[!0-9.]*) former='' ;; # It has followed another site, or nobody.
+    esac
+    if [ -n "$former" ] && has_stepped_down "$former"; then
+        stepped_down=yes
+    fi
+    note_event roles "$promoted_at" promoted "former=$former" "history=$history" "stepped_down=$stepped_down"
+    if [ "$stepped_down" = no ]; then
+        mark_incident
+    fi
+}
+
+# note_handover SUCCESSOR: after a stop, the successor finds nobody to ask whether its promotion was planned.
+note_handover() {
+    local successor="$1"
+    note_event roles "$(event_time)" handed_over "successor=$successor"
+}
+
+# note_deposition SUCCESSOR: this node steps down, but the sentinels had replaced it without its knowledge.
+note_deposition() {
+    local successor="$1"
+    note_event roles "$(event_time)" deposed "successor=$successor"
+    mark_incident
+}
+
+# note_verdict HISTORY VERDICT: whether the stack has all writes of the pinned files (lost_writes.sh).
+# Only a log has every write that its server has acknowledged, so a snapshot can show a loss, but cannot rule one out.
+note_verdict() {
+    local history="$1" verdict bytes
+    read -r verdict bytes _ <<END
+$2
+END
+    if [ "$verdict" = lacking ]; then
+        note_event writes "$(event_time)" lacking "history=$history" "bytes=$bytes"
+    elif [ "$verdict" = covered ] && [ -e "$PINNED/$MANIFEST" ]; then
+        note_event writes "$(event_time)" covered "history=$history"
+    else
+        note_event writes "$(event_time)" unknown "history=$history"
+    fi
+}
