@@ -1,7 +1,7 @@
 """Many small commands at once, without the time that redis-py takes for each reply."""
 
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from typing import Any
 
 import hiredis
@@ -15,10 +15,14 @@ FEED_BYTES = 1 << 14
 
 
 class Pipeline:
-    """Uses the socket of a connection of redis-py, which must be open and have no reply pending. `name` is for errors."""
+    """Uses the socket of a connection of redis-py, which must be open and have no reply pending. `name` is for errors.
 
-    def __init__(self, connection: Any, name: str) -> None:
+    `socket_lock` is that of the `ServerConnection`, if its server may have a `timeout`.
+    """
+
+    def __init__(self, connection: Any, name: str, socket_lock: AbstractContextManager[Any] | None = None) -> None:
         self._connection, self._name = connection, name
+        self._socket_lock = socket_lock or nullcontext()
         self._room = bytearray(RECEIVE_BYTES)
 
     @contextmanager
@@ -31,9 +35,11 @@ class Pipeline:
         try:
             if (stream := self._connection._sock) is None:
                 raise ConnectionError("the connection is closed")
-            stream.sendall(b"".join(commands))
+            with self._socket_lock:
+                stream.sendall(b"".join(commands))
             yield replies
-            self._receive(stream, replies, len(commands))
+            with self._socket_lock:
+                self._receive(stream, replies, len(commands))
         except BaseException as error:
             self._connection.disconnect()  # replies that are left would be taken for those of later commands
             if isinstance(error, OSError):

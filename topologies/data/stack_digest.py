@@ -48,7 +48,7 @@ class StackDigest:
 class _PipelinedLink(KeyLink):
     def pipeline(self) -> Pipeline:
         """Call it after the first command, which chooses the connection."""
-        return Pipeline(self._connection, self.node.name)
+        return Pipeline(self._connection, self.node.name, self._socket_lock)
 
 
 def digest_stack(

@@ -191,7 +191,8 @@ class ShardWriter(TargetConnection):
         if self._was_closed:
             self._lost(ConnectionError("the connection has broken"))
         try:
-            self._connection._sock.sendall(commands)
+            with self._socket_lock:
+                self._connection._sock.sendall(commands)
         except OSError as error:
             self._lost(error)
         self._expected += replies
@@ -199,7 +200,8 @@ class ShardWriter(TargetConnection):
     def _next_reply(self) -> Any:
         while (reply := self._replies.gets()) is False:
             try:
-                data = self._connection._sock.recv(REPLY_BYTES)
+                with self._socket_lock:
+                    data = self._connection._sock.recv(REPLY_BYTES)
             except OSError as error:
                 self._lost(error)
             if not data:

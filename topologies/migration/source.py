@@ -239,9 +239,8 @@ def _replicated(server: SourceServer, fields: Mapping[str, str], login: Login, t
     replicas = tuple(_with_tls_name(replica, login, [_name_of(server)]) for replica in reported)
     borrowed = str(replicas[0]) if replicas and topology == "sentinel" else ""
     primary = replace(server, databases=_databases(server, fields, login), announce_as=borrowed, run_id=fields.get("run_id", ""))
-    return Source(
-        topology if replicas or topology == "sentinel" else "standalone", *engine_in(fields), (primary, *replicas), login
-    )
+    servers = _with_idle_timeout((primary, *replicas), server, login)
+    return Source(topology if replicas or topology == "sentinel" else "standalone", *engine_in(fields), servers, login)
 
 
 def _primary_of(replica: SourceServer, fields: Mapping[str, str], login: Login) -> tuple[SourceServer, dict[str, str]]:
@@ -287,7 +286,15 @@ def _cluster(connection: SourceConnection, fields: Mapping[str, str], first: Sou
             reported = SourceServer(node.address or first.host, node.port, node.is_primary, node.slots, databases)
             server = _with_tls_name(reported, login, [host_names[node.node_id], _name_of(first)])
             servers.append(_identified(server, login, node.node_id) if node.is_primary else server)
-    return Source("cluster", *engine_in(fields), tuple(servers), login)
+    return Source("cluster", *engine_in(fields), _with_idle_timeout(servers, first, login), login)
+
+
+def _with_idle_timeout(servers: Iterable[SourceServer], asked: SourceServer, login: Login) -> tuple[SourceServer, ...]:
+    """Give all servers the `timeout` of the one that is `asked`, because a replica need not be reachable."""
+    with SourceConnection(asked, login) as connection:
+        parameters = probe_settings(connection, "timeout").parameters or {}
+    seconds = int(parameters.get("timeout", 0))
+    return tuple(replace(server, idle_timeout_seconds=seconds) for server in servers)
 
 
 def _host_names(answer: str) -> dict[str, str]:

@@ -56,7 +56,8 @@ class SourceServer:
 
     `announce_as` is an existing replica's address, which a relay announces so that Sentinel does not discover it. `tls_name` is
     as in ForeignTls. `run_id` identifies the process last verified to belong to the source; empty if none was.
-    `is_container`: `host` is the name of a container, which need not publish its port.
+    `is_container`: `host` is the name of a container, which need not publish its port. `idle_timeout_seconds` is its parameter
+    `timeout`, as far as that is known.
     """
 
     host: str
@@ -68,6 +69,7 @@ class SourceServer:
     tls_name: str = field(default="", compare=False)
     run_id: str = field(default="", compare=False)
     is_container: bool = False
+    idle_timeout_seconds: int = field(default=0, compare=False)
 
     @property
     def address(self) -> tuple[str, int]:
@@ -108,7 +110,7 @@ class SourceConnection(ServerConnection[Reply]):
     def __init__(self, server: SourceServer, login: Login, decode: bool = True) -> None:
         address = server.address
         connection = new_connection(address, login.user, login.password, TIMEOUTS, decode, login.ca, server.tls(login))
-        super().__init__(str(server), connection)
+        super().__init__(str(server), connection, idle_timeout_seconds=server.idle_timeout_seconds)
         self._login = login
         self.open()
 

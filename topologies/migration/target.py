@@ -1,13 +1,13 @@
 """Where the data goes: a stack; and on the way back, the servers that it came from."""
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from topologies.data.copy.target_shards import TargetShards, connect, disconnect, find_targets
 from topologies.migration.source import Source
 from topologies.migration.source_server import Login, SourceServer
 from topologies.servers.connect import ForeignTls
-from topologies.servers.node_connections import endpoint, inside_endpoint
+from topologies.servers.node_connections import endpoint, idle_timeout_of, inside_endpoint
 from topologies.servers.replies import ranges_of, slots_in
 from topologies.stack.inventory import (
     SCHEMA_VERSION,
@@ -83,7 +83,9 @@ def stack_as_source(access: Access) -> Source:
         for name in shards.primaries
     )  # fmt: skip
     others = (SourceServer(*endpoint(node), is_primary=False, databases=databases) for node in replicas)
-    engine, servers = inventory.engine, (*primaries, *others)
+    seconds = idle_timeout_of(inventory, inventory.data_nodes[0])
+    servers = tuple(replace(server, idle_timeout_seconds=seconds) for server in (*primaries, *others))
+    engine = inventory.engine
     return Source(inventory.topology, engine.name, engine.version, servers, stack_login(access), inventory.stack)
 
 

@@ -75,6 +75,11 @@ def address_remap(inventory: Inventory, in_network: bool) -> dict[str, tuple[str
     return {f"{host}:{port}": where for (host, port), where in announced.items() if where != (host, port)}
 
 
+def idle_timeout_of(inventory: Inventory, node: NodeEntry) -> int:
+    """Return after how many seconds a node closes an idle connection; 0 for never."""
+    return int(inventory.parameters.get(node.kind, {}).get("timeout", 0))
+
+
 def identity(stack: str, node: str) -> str:
     """Return the word in a server's process title that names its stack and its node."""
     return f"{IDENTITY_PREFIX}{stack}/{node}"
@@ -108,7 +113,8 @@ class Link(ServerConnection[Reply]):
         self._user = user
         self._timeouts = timeouts
         self._verified = False
-        super().__init__(node.name, *self._new_connections(access))
+        idle_timeout_seconds = idle_timeout_of(access.inventory, node)
+        super().__init__(node.name, *self._new_connections(access), idle_timeout_seconds=idle_timeout_seconds)
 
     def _new_connections(self, access: Access, decode: bool = True) -> list[Any]:
         """Return the connections to try, in order: TLS if the node supports it, then plaintext if the node accepts that.

@@ -7,15 +7,15 @@ import re
 import threading
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
-from typing import Any, Self
+from typing import Any, Protocol, Self
 
 import redis
 from redis.exceptions import AskError, MovedError
 
 from topologies.errors import ExitCode, ToolkitError, Unreachable
 from topologies.remedies import Message, Part, advised, by_hand
-
-"""The type of a connection's replies."""
+from topologies.servers.keepalive import Keepalive
+from topologies.servers.replies import Reply
 
 Word = str | bytes | int
 
@@ -60,18 +60,32 @@ def worked[R](reply: R | Refused) -> R:
     return reply
 
 
+class Server(Protocol):
+    """What answers commands with text, over a connection or in another way."""
+
+    def ask(self, *command: Word) -> Reply: ...
+
+    def try_all(self, commands: Sequence[Sequence[Word]]) -> list[Reply | Refused]: ...
+
+
 class ServerConnection[R]:
     """It opens when it is first used, and again after a failure.
 
     `name` is for errors. `candidates` are results of `new_connection`, and the first one that connects is used.
+
+    With `idle_timeout_seconds`, the server's parameter `timeout`, a `Keepalive` writes between the commands. So a subclass that
+    uses the socket itself must hold `_socket_lock`.
     """
 
-    def __init__(self, name: str, *candidates: Any) -> None:
+    def __init__(self, name: str, *candidates: Any, idle_timeout_seconds: int = 0) -> None:
         self._name = name
         self._candidates = candidates
         self._connection = candidates[0]
         self._is_open = False
         self._lock = threading.Lock()
+        self._socket_lock = threading.Lock()
+        self._idle_timeout_seconds = idle_timeout_seconds
+        self._keepalive: Keepalive | None = None
 
     def open(self) -> None:
         """Connect and log in now, and not with the first command."""
@@ -80,6 +94,8 @@ class ServerConnection[R]:
 
     def close(self) -> None:
         self._is_open = False
+        if self._keepalive:
+            self._keepalive.stop()
         self._connection.disconnect()
 
     def __enter__(self) -> Self:
@@ -157,14 +173,18 @@ class ServerConnection[R]:
                 if candidate is self._candidates[-1]:
                     raise
         self._is_open = True
+        if self._idle_timeout_seconds:
+            self._keepalive = Keepalive(self._connection._sock, self._socket_lock, self._idle_timeout_seconds)
 
     def _write(self, commands: Sequence[Sequence[Word]]) -> None:
         self._connect()
-        self._connection.send_packed_command(self._connection.pack_commands(commands), check_health=False)
+        with self._socket_lock:
+            self._connection.send_packed_command(self._connection.pack_commands(commands), check_health=False)
 
     def _read(self) -> R | Refused:
         try:
-            reply: R = self._connection.read_response()
+            with self._socket_lock:
+                reply: R = self._connection.read_response()
         except AskError as error:  # redis-py removes the code, MOVED or ASK, from the message
             code = "MOVED" if isinstance(error, MovedError) else "ASK"
             return Refused(f"{code} {error}")

@@ -92,7 +92,8 @@ class TargetConnection(KeyLink):
         if not count:
             return
         try:
-            self._connection.send_packed_command([commands], check_health=False)
+            with self._socket_lock:
+                self._connection.send_packed_command([commands], check_health=False)
         except Exception as error:
             self._lost(error)
         self._waiting = count
@@ -110,7 +111,8 @@ class TargetConnection(KeyLink):
         rest = b""
         try:
             while self._waiting:
-                data = self._connection._sock.recv(REPLY_BYTES)
+                with self._socket_lock:
+                    data = self._connection._sock.recv(REPLY_BYTES)
                 if not data:
                     raise ConnectionError("it closed the connection")
                 *lines, rest = (rest + data).split(b"\r\n")
