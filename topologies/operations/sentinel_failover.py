@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 
 from topologies.errors import CheckFailed, InvalidInput, ToolkitError, Undetermined, Unreachable
+from topologies.health.observing.parameters import declared_priority
 from topologies.operations.role_changes import (
     CONFIRM_SECONDS,
     POLL_SECONDS,
@@ -25,8 +26,8 @@ from topologies.servers.server_connection import Refused, TimedOut
 from topologies.stack.inventory import Inventory, NodeEntry, SentinelSettings
 from topologies.util.waiting import Deadline
 
-BARRED, PREFERRED, ORDINARY = "0", "1", "100"
-"""replica-priority: sentinels promote the lowest number, but never 0; 100 is the server's default."""
+BARRED, PREFERRED = "0", "1"
+"""replica-priority: sentinels promote the lowest number, but never 0."""
 
 
 def promote_by_sentinel(fleet: Fleet, inventory: Inventory, switch: Switch) -> NodeEntry:
@@ -62,7 +63,7 @@ def promote_by_sentinel(fleet: Fleet, inventory: Inventory, switch: Switch) -> N
     finally:
         if switch.named:
             is_still_stale = switch.stale and not is_primary(fleet, switch.to)
-            link.ask("CONFIG", "SET", "replica-priority", BARRED if is_still_stale else ORDINARY)
+            link.ask("CONFIG", "SET", "replica-priority", BARRED if is_still_stale else declared_priority(inventory))
 
 
 def _fail_over_while_paused(

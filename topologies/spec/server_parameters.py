@@ -18,6 +18,8 @@ _BY_FIELD = {
     "cluster-enabled": "topology",
     "cluster-node-timeout": "cluster.node_timeout_seconds",
     "cluster-require-full-coverage": "cluster.full_coverage",
+    "down-after-milliseconds": "sentinel.down_after_seconds",
+    "failover-timeout": "sentinel.failover_timeout_seconds",
     "loadmodule": "engine.modules",
     "loadmodule-ex": "engine.modules",
     "maxclients": "limits.clients",
@@ -26,16 +28,17 @@ _BY_FIELD = {
     "min-replicas-max-lag": "replication.max_lag_seconds",
     "min-replicas-to-write": "replication.min_replicas_to_write",
     "port": "network.port_base",
+    "quorum": "sentinel.quorum",
     "repl-backlog-size": "replication.backlog",
     "repl-diskless-sync-delay": "replication.diskless_sync_delay_seconds",
     "replicaof": "replicas",
     "save": "persistence.rdb.save",
 }
-"""Parameters that a field of the spec sets."""
+"""Parameters, and settings of sentinels, that a field of the spec sets."""
 
 _BY_TOOLKIT = {
     "users and passwords are made by the toolkit": (
-        "aclfile", "masterauth", "masteruser", "primaryauth", "primaryuser",
+        "aclfile", "auth-pass", "auth-user", "masterauth", "masteruser", "primaryauth", "primaryuser",
     ),
     "addresses are planned by the toolkit": (
         "bind", "bind-source-addr", "cluster-announce-bus-port", "cluster-announce-hostname", "cluster-announce-ip",
@@ -50,6 +53,7 @@ _BY_TOOLKIT = {
     "the start script runs the server as a child and hands over before it stops": (
         "daemonize", "shutdown-on-sigint", "shutdown-on-sigterm", "shutdown-timeout", "supervised",
     ),
+    "sentinels repoint one replica at a time, so that the others keep serving": ("parallel-syncs",),
     "a node is recognised by its process title": ("proc-title-template", "set-proc-title"),
     "full copies go straight to the replica, the data volume needs no room for a second copy": ("repl-diskless-sync",),
     "a replica that takes writes loses them at its next full copy": ("replica-read-only",),

@@ -89,7 +89,7 @@ def test_every_sentinel_has_an_identity_of_its_own(subjects: dict[str, Subject],
 
 
 def test_no_replica_is_barred_from_promotion(data_node: Subject) -> None:
-    assert data_node.config("replica-priority") == "100"
+    assert int(str(data_node.config("replica-priority"))) > 0
 
 
 def test_no_application_user_may_publish_on_the_channel_of_the_sentinels(data_node: Subject, inventory: Inventory) -> None:

@@ -86,6 +86,11 @@ def test_parameters_that_every_engine_takes_pass(name: str, version: str, parame
         ),
         ({"maxmemory": "1gb"}, "parameters.maxmemory is 1gb but belongs to memory.maxmemory; use memory.maxmemory"),
         (
+            {"failover-timeout": 9000},
+            "parameters.failover-timeout is 9000 but belongs to sentinel.failover_timeout_seconds; "
+            "use sentinel.failover_timeout_seconds",
+        ),
+        (
             {"min-slaves-to-write": 1},
             "parameters.min-slaves-to-write is 1 but belongs to replication.min_replicas_to_write; "
             "use replication.min_replicas_to_write",

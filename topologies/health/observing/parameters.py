@@ -4,8 +4,8 @@ import re
 from collections.abc import Iterable, Mapping
 
 from topologies.node.engine_defaults import undeclared
-from topologies.servers.node_connections import Link
 from topologies.servers.replies import pairs
+from topologies.servers.server_connection import Server
 from topologies.stack.inventory import Access, Inventory, NodeEntry
 
 _SIZE = re.compile(r"(\d+)([kmg]b?)")
@@ -22,6 +22,8 @@ SYNC_DELAY, NEVER_SECONDS = "repl-diskless-sync-delay", "1000000"
 WITHHOLDING = (SYNC_DELAY, "repl-diskless-sync", "repl-diskless-sync-max-replicas")
 """A blank cluster node delays every full sync with these parameters until it has a place (topologies/node/blank_member.sh)."""
 
+DEFAULT_PRIORITY = 100
+
 EVENTS = "notify-keyspace-events"
 ALL_EVENTS = "g$lshzxetd"
 
@@ -32,6 +34,11 @@ def expected_parameters(inventory: Inventory) -> dict[str, str]:
     if inventory.topology == "cluster":
         defaults.pop("databases", None)  # a node of a cluster replaces this value at its start
     return {**defaults, **inventory.parameters.get("data", {})}
+
+
+def declared_priority(inventory: Inventory) -> int:
+    """The `replica-priority` of a node that is in sync. Nodes change it for a while, so it is not among the expected ones."""
+    return int(inventory.parameters.get("data", {}).get("replica-priority", DEFAULT_PRIORITY))
 
 
 def declared_limits(inventory: Inventory) -> dict[str, str]:
@@ -65,7 +72,7 @@ def declared_parameters(access: Access, node: NodeEntry) -> dict[str, str]:
     return {} if node.is_sentinel else {**expected_parameters(access.inventory), **connection_parameters(access, node)}
 
 
-def live_values(link: Link, names: Iterable[str]) -> dict[str, str]:
+def live_values(link: Server, names: Iterable[str]) -> dict[str, str]:
     """Live values; parameters that this server does not have are left out."""
     asked = list(names)
     return {name: str(value) for name, value in pairs(link.ask("CONFIG", "GET", *asked)).items()} if asked else {}

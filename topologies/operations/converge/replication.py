@@ -11,8 +11,8 @@ from topologies.errors import CheckFailed
 from topologies.health.diagnosing.preconditions import follow, has_nothing_beyond, require_successor, rival_primaries, take_over
 from topologies.health.diagnosing.replication_problems import is_chained
 from topologies.health.observing.observation import MIN_REPLICAS, PRIORITY, NodeState, Observation, declared_min_replicas
+from topologies.health.observing.parameters import declared_priority
 from topologies.operations.converge.actions import CONFIRMED, Action, Decision, Overdue, Wait, decision
-from topologies.operations.sentinel_failover import ORDINARY
 from topologies.remedies import Message, advised, joined
 from topologies.stack.inventory import Inventory
 from topologies.util.plural import plural
@@ -172,7 +172,7 @@ def _follow(
             continue
         followed = inventory.at(link.primary_address or "")
         if followed is not None and followed.name == primary.name:
-            step = _copy_and_allow_promotion(node, primary, overdue)
+            step = _copy_and_allow_promotion(node, primary, inventory, overdue)
             actions += step.actions
             waits += step.waits
             continue
@@ -198,7 +198,7 @@ def _follow(
     return actions, waits
 
 
-def _copy_and_allow_promotion(node: NodeState, primary: NodeState, overdue: Overdue) -> Decision:
+def _copy_and_allow_promotion(node: NodeState, primary: NodeState, inventory: Inventory, overdue: Overdue) -> Decision:
     """Wait until a replica has synced and become promotable. Sentinels read its priority only every 10 s."""
     if node.replication and not node.replication.link_up:
         return decision(waits=[Wait("links", f"{node.name} to copy the data of {primary.name}")])
@@ -210,7 +210,8 @@ def _copy_and_allow_promotion(node: NodeState, primary: NodeState, overdue: Over
     if not node.unpromotable or primary.unconfirmed:
         return decision()
     wait = Wait(f"{node.name} promotable", f"{node.name} to allow its promotion", PROMOTABLE_SECONDS)
-    allow = Action(node.name, (("CONFIG", "SET", PRIORITY, ORDINARY),), f"{node.name} may be promoted again ({PRIORITY})")
+    lift_bar = ("CONFIG", "SET", PRIORITY, str(declared_priority(inventory)))
+    allow = Action(node.name, (lift_bar,), f"{node.name} may be promoted again ({PRIORITY})")
     return decision([allow]) if wait.key in overdue else decision(waits=[wait])
 
 

@@ -4,8 +4,9 @@ from collections.abc import Iterable
 
 from topologies.errors import CheckFailed
 from topologies.health.observing.observation import PLACEHOLDER, PRIORITY, NodeState, Observation
+from topologies.health.observing.parameters import declared_priority
 from topologies.operations.converge.actions import Action, Decision, PasswordOf, Wait, Word, act, decision
-from topologies.operations.sentinel_failover import BARRED, ORDINARY
+from topologies.operations.sentinel_failover import BARRED
 from topologies.plan.config_files import trusted_certificates
 from topologies.servers.node_connections import Fleet
 from topologies.spec.checks.standby import can_be_site
@@ -53,7 +54,7 @@ def out_of_standby(inventory: Inventory, name: str, primary: str, is_current: bo
     settings: dict[str, Word] = {
         "replica-announced": "yes",
         "replica-announce-ip": inventory.node(name).address,
-        PRIORITY: ORDINARY if is_current or not inventory.sentinel else BARRED,
+        PRIORITY: str(declared_priority(inventory)) if is_current or not inventory.sentinel else BARRED,
         "tls-ca-cert-file": trusted_certificates("data"),
         "masteruser": "replication",
         "masterauth": PasswordOf("replication"),

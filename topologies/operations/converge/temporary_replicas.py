@@ -12,6 +12,7 @@ from topologies.docker.containers.node_containers import Containers
 from topologies.docker.volumes.volume_files import is_primary
 from topologies.errors import CheckFailed
 from topologies.health.observing.observation import Observation
+from topologies.health.observing.parameters import declared_priority
 from topologies.operations.converge.actions import Addresses
 from topologies.operations.converge.converge import reach_shape
 from topologies.operations.converge.encryption import switch_encryption
@@ -22,8 +23,9 @@ from topologies.servers.node_connections import Fleet
 from topologies.stack.inventory import Access, Inventory, NodeEntry
 from topologies.util.progress import Report
 
-LAST_CHOICE = 110
-"""Their `replica-priority`: a sentinel promotes one of the others (100) as long as there is one."""
+PRIORITY_MARGIN = 10
+"""Their `replica-priority` is so much higher, so that a sentinel promotes one of the others as long as there is one."""
+HIGHEST_PRIORITY = 2**31 - 1
 
 
 @dataclass(frozen=True)
@@ -67,8 +69,9 @@ def add_temporary_replicas(access: Access, surge: Surge, report: Report, gone: A
                 raise CheckFailed("a temporary replica with the new image does not work, so no node was replaced: ", problem)
         reach_shape(fleet, whole, report, gone=gone)
         if inventory.sentinels:
+            last_choice = min(declared_priority(inventory) + PRIORITY_MARGIN, HIGHEST_PRIORITY)
             for node in missing:
-                fleet.links[node.name].ask("CONFIG", "SET", "replica-priority", LAST_CHOICE)
+                fleet.links[node.name].ask("CONFIG", "SET", "replica-priority", last_choice)
 
 
 def _switch_encryption(access: Access, existing: Collection[NodeEntry], report: Report, gone: Addresses) -> None:

@@ -66,7 +66,10 @@ def traps_in_parameters(spec: Spec) -> Iterator[SpecFinding]:
     off = {name for name, value in text.items() if value in ("no", "false")}
     at = "parameters."
     if spec.topology == "sentinel" and text.get("replica-priority") == "0":
-        yield refuse(f"{at}replica-priority", 0, "so no replica can ever take over", "use 1 or more, or remove it", "topology")
+        yield refuse(f"{at}replica-priority", 0, "so no replica can ever take over", "use 2 or more, or remove it", "topology")
+    if spec.topology == "sentinel" and text.get("replica-priority") == "1" and spec.replica_count > 1:
+        reason = "so a switchover through the sentinels cannot give the replica that you name a better one"
+        yield warn(f"{at}replica-priority", 1, reason, "use 2 or more, or remove it", "topology")
     if spec.topology == "cluster" and spec.replica_count and "cluster-replica-no-failover" in flags:
         yield refuse(f"{at}cluster-replica-no-failover", True, "so no replica can ever take over", "remove it", "topology")
     timeout, period = text.get("repl-timeout", "60"), text.get("repl-ping-replica-period", "10")
