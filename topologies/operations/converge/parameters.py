@@ -6,12 +6,13 @@ is needed, because a server reads the declared file at its next start.
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
+from functools import partial
 
 from topologies.errors import CheckFailed, ToolkitError
 from topologies.health.observing.observation import Observation
 from topologies.health.observing.parameters import differing, expected_parameters, live_values, shown
 from topologies.operations.converge.append_only_file import switch_append_only
-from topologies.operations.converge.due_restarts import IMMUTABLE, due_restarts
+from topologies.operations.converge.due_restarts import NEEDS_RESTART, due_restarts, require_restart_helped
 from topologies.operations.converge.restart import restart_in_place
 from topologies.operations.reshard.move_slots import finish_open_slots
 from topologies.operations.saving import APPEND_ONLY
@@ -69,11 +70,8 @@ def settle_parameters(access: Access, fleet: Fleet, observation: Observation, re
     waiting = _results(due_restarts(fleet, inventory))
     if not waiting:
         return lines
-    lines += restart_in_place(access, fleet, waiting, report)
-    still = {name: one.waiting for name, one in apply_parameters(fleet, inventory).items() if one.waiting}
-    if still:
-        where = "; ".join(f"{', '.join(names)} on {node}" for node, names in still.items())
-        raise CheckFailed(f"restarted, but the server started with another value of {where}: does its image set it by itself?")
+    lines += restart_in_place(access, fleet, waiting, report, check_restarted=partial(require_restart_helped, fleet, inventory))
+    apply_parameters(fleet, inventory)
     return lines
 
 
@@ -133,7 +131,7 @@ def _set(link: Link, wanted: Mapping[str, str], live: Mapping[str, str]) -> _Att
             link.ask("CONFIG", "SET", name, value)
             replaced[name] = live[name]
         except Refused as error:
-            if IMMUTABLE not in str(error):
+            if not NEEDS_RESTART.search(str(error)):
                 return _Attempt(replaced, tuple(waiting), f"{link.node.name} refuses {name} {shown(name, value)}: {error}")
             waiting.append(name)
     left = differing({name: wanted[name] for name in replaced}, live_values(link, replaced))

@@ -27,11 +27,13 @@ def restart_in_place(
     waiting: Mapping[str, tuple[str, ...]],
     report: Report,
     restart: Callable[[NodeEntry], None] | None = None,
+    check_restarted: Callable[[str], None] = lambda _name: None,
 ) -> list[str]:
     """Restart the nodes of `waiting` (node -> parameters that wait for it); returns one line for each.
 
     Replicas first, then each primary after a switchover, never before all others are in sync. The primary of a plain
-    replication gets its role back. `restart` stands in for `docker restart`.
+    replication gets its role back. `restart` stands in for `docker restart`. `check_restarted` raises if a node's restart has
+    not helped, before the next node is touched.
 
     Raises CheckFailed when anything goes wrong; nodes that were not restarted yet keep running.
     """
@@ -63,6 +65,7 @@ def restart_in_place(
             f"{name} has restarted for {', '.join(parameters)}, in sync again {time.monotonic() - began:.1f} s after its stop"
         )
         report(done[-1])
+        check_restarted(name)
     if problem := await_agreement(fleet, containers, report):
         raise CheckFailed("all nodes were restarted, but the stack is not as declared: ", problem)
     if inventory.topology == "replication" and switched:
