@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.live.harness import ROOT, Stack, engine, run
+from tests.live.harness import ROOT, Result, Stack, engine, run
 from topologies.docker.engine.exposure import forwards_from_neighbours
 from topologies.stack.deployed_spec import VARIABLE
 
@@ -27,11 +27,15 @@ def check_out(commit: str, folder: Path) -> Path:
 
 def up_with(release: Path, stack: Stack) -> None:
     """Create the stack with the checkout of a release."""
+    try_up_with(release, stack).ok()
+
+
+def try_up_with(release: Path, stack: Stack) -> Result:
     settings = release / ".stacks" / stack.stack_file.name
     settings.parent.mkdir(exist_ok=True)
     settings.write_bytes(stack.stack_file.read_bytes())
     options = ("--yes", "--skip-preview", "--non-interactive", "--stack", stack.name)
-    stack.pulumi("--cwd", str(release), "up", *options).ok()
+    return stack.pulumi("--cwd", str(release), "up", *options)
 
 
 def replaces_open_containers() -> bool:

@@ -10,8 +10,9 @@ from topologies.plan.memory import SENTINEL_CLIENT_BUFFERS, client_limits
 from topologies.plan.nodes import Kind, Plan, PlannedNode, tls_port_offset
 from topologies.plan.other_hosts import host_variables
 from topologies.plan.redis_conf_parameters import data_node_parameters, sentinel_parameters, tls_parameters
-from topologies.security.acl_rules import data_node_rules, sentinel_rules
+from topologies.security.acl_rules import DATA_NODES, data_node_rules, sentinel_rules
 from topologies.security.password_generations import password_hash
+from topologies.spec.acl_syntax import with_named_channels
 from topologies.spec.default_objectives import failover_bound_seconds, policy_of
 from topologies.spec.fields.stack import Spec
 from topologies.spec.ports_and_subnets import BUS_PORT, MIGRATE_PORT
@@ -111,6 +112,8 @@ leave out every transaction, and every script with several writes, that it has n
 def _acl_files(spec: Spec, kind: Kind, passwords: Mapping[str, str], logins: Mapping[str, Any]) -> dict[str, str]:
     """`users.acl`, and `loading.acl` with which data nodes start (topologies/node/password_login.sh)."""
     rules = sentinel_rules(spec) if kind == "sentinel" else data_node_rules(spec)
+    if kind == "data":
+        rules |= {user: with_named_channels(rules[user]) for user in DATA_NODES}
     hashes = {user: (password_hash(passwords[user]), *logins.get(user, {}).get("also_valid", ())) for user in rules}
     users = {user: f"reset on {' '.join(f'#{digest}' for digest in hashes[user])} {rule}" for user, rule in rules.items()}
     off = "reset" if kind == "sentinel" else f"reset {LOADING_RIGHTS}"

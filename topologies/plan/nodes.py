@@ -9,6 +9,7 @@ from dataclasses import dataclass, field, replace
 from typing import Literal
 
 from topologies.plan.addresses import Addressing, addressing_of
+from topologies.plan.interpretation import AS_WRITTEN, Interpretation
 from topologies.plan.memory import SENTINEL_CONTAINER_LIMIT, container_limit
 from topologies.plan.placement import Place, place_nodes
 from topologies.plan.stop_order import stop_order
@@ -37,6 +38,8 @@ TEMPORARY_REPLICA = f"{LABEL_PREFIX}.surge"
 """Label on temporary replicas, see `operations/converge/temporary_replicas.py`."""
 PARAMETERS_LABEL = f"{LABEL_PREFIX}.parameters"
 """A digest of declared parameters, image and raised limits, on the carrier; see `provision/preflight/parameter_trial.py`."""
+AS_WRITTEN_LABEL = f"{LABEL_PREFIX}.as-written"
+"""On the carrier: whether the temporary server has taken parameters and users as they are written, `yes` or `no`."""
 TLS_LABEL = f"{LABEL_PREFIX}.tls"
 """The mode of encryption, on the carrier; none without TLS."""
 PLACES_LABEL = f"{LABEL_PREFIX}.places"
@@ -134,6 +137,13 @@ class Plan:
     automatic_addresses: str | None = None
     sysctls: Mapping[str, str] = field(default_factory=dict)
     left_open: tuple[str, ...] = ()
+    interpretation: Interpretation = AS_WRITTEN
+
+    def interpreted(self, interpretation: Interpretation) -> "Plan":
+        """The same plan, with what a server has made of it."""
+        if interpretation == AS_WRITTEN:
+            return self
+        return replace(self, interpretation=interpretation, carrier_labels={**self.carrier_labels, AS_WRITTEN_LABEL: "no"})
 
     def sysctls_of(self, container: str) -> Mapping[str, str]:
         return {} if container in self.left_open else self.sysctls
@@ -233,8 +243,8 @@ def image_of(spec: Spec) -> str:
     return spec.engine.image or built_image(release(spec.engine.name, spec.engine.version))
 
 
-def _tried_settings_label(spec: Spec) -> dict[str, str]:
-    """The label with a digest of the settings that were tried on a temporary server; none where that is not needed."""
+def _tried_settings_labels(spec: Spec) -> dict[str, str]:
+    """The labels with a digest of the settings that were tried on a temporary server; none where that is not needed."""
     raised = []
     if spec.limits.files > DEFAULT_LIMITS.files:
         raised.append(spec.limits.files)
@@ -249,7 +259,7 @@ def _tried_settings_label(spec: Spec) -> dict[str, str]:
         return {}
     more = (*raised, *((sorted(spec.users.items()),) if spec.users else ()))
     parts = (image_of(spec), sorted(spec.parameters.items()), *more, *by_image)
-    return {PARAMETERS_LABEL: hashlib.sha256(repr(parts).encode()).hexdigest()[:16]}
+    return {PARAMETERS_LABEL: hashlib.sha256(repr(parts).encode()).hexdigest()[:16], AS_WRITTEN_LABEL: "yes"}
 
 
 def written_places(places: Mapping[Place, str]) -> str:
@@ -357,7 +367,7 @@ def make_plan(
             f"{LABEL_PREFIX}.topology": spec.topology,
             f"{LABEL_PREFIX}.shards": str(spec.shard_count),
             **({TLS_LABEL: spec.tls.mode} if spec.tls.is_on else {}),
-            **_tried_settings_label(spec),
+            **_tried_settings_labels(spec),
             **({PLACES_LABEL: written_places(places)} if places else {}),
         },
         nodes=tuple(nodes()),

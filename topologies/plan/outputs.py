@@ -68,6 +68,7 @@ def inventory(
     `certificates` are the fingerprints of the nodes' certificates. `primary` is the node that the URL leads to.
     """
     spec, shown = plan.spec, certificates or {}
+    meant = plan.interpretation
     return {
         "schema_version": SCHEMA_VERSION,
         "topology": spec.topology,
@@ -103,10 +104,10 @@ def inventory(
         if spec.topology == "cluster"
         else None,
         "parameters": {
-            "data": data_node_parameters(spec) | tls_parameters(spec, "data") | bus_parameters(spec),
+            "data": data_node_parameters(spec) | tls_parameters(spec, "data") | bus_parameters(spec) | dict(meant.parameters),
             "sentinel": sentinel_parameters(spec),
         },
-        "users": {"data": data_node_rules(spec), "sentinel": sentinel_rules(spec)},
+        "users": {"data": data_node_rules(spec) | dict(meant.users), "sentinel": sentinel_rules(spec)},
         **({"logins": logins} if logins else {}),
         **({"primary": primary} if primary else {}),
         "spec": spec.as_data(),

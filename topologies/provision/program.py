@@ -128,7 +128,7 @@ def prepare_spec(spec: Spec, instance: Instance, is_deployed: bool = False) -> T
     _check_retained_nodes(update, instance.recorded)
     if not (spec.network.publish or spec.hosts):
         require_route_from_container(stack, update.plan.subnet)
-    check_with_servers(update, clients)
+    update = check_with_servers(update, clients)
     _announce_open_and_moving(update)
     _prepare_folders(update.plan, clients, is_deployed)
 

@@ -46,7 +46,7 @@ def user_problems(declared: Mapping[str, User], live: Mapping[str, User], catego
     """By user, how the users of a server differ from those declared; passwords are never shown."""
     found = {}
     for name, user in ({DEFAULT_USER: User()} | dict(declared)).items():
-        problems = list(_differences(user, live[name], categories)) if name in live else ["is missing"]
+        problems = list(user_differences(user, live[name], categories)) if name in live else ["is missing"]
         if problems:
             found[name] = "; ".join(problems)
     return found | {name: "is not declared" for name in live if name not in declared and name != DEFAULT_USER}
@@ -55,7 +55,7 @@ def user_problems(declared: Mapping[str, User], live: Mapping[str, User], catego
 def only_rotated(live: User, declared: User, retired: Iterable[str], categories: Categories) -> bool:
     """Whether a live user is as declared except for passwords of a rotation: new ones that it lacks, retired ones that it has."""
     same = replace(live, passwords=declared.passwords)
-    return live.passwords <= declared.passwords | set(retired) and not any(_differences(declared, same, categories))
+    return live.passwords <= declared.passwords | set(retired) and not any(user_differences(declared, same, categories))
 
 
 def may_stay_connected(live: User, declared: User, categories: Categories) -> bool:
@@ -78,7 +78,8 @@ def _lasting_rights(user: User, categories: Categories) -> tuple[Rights, ...]:
     return root, *(one for one in selectors if allowed_commands(one.commands, categories) - {"publish"})
 
 
-def _differences(declared: User, live: User, categories: Categories) -> Iterator[str]:
+def user_differences(declared: User, live: User, categories: Categories) -> Iterator[str]:
+    """How a live user differs from a declared one, as the ends of sentences."""
     if declared.enabled != live.enabled:
         yield "can log in" if live.enabled else "cannot log in"
     if live.needs_no_password and not declared.needs_no_password:

@@ -18,9 +18,9 @@ from topologies.servers.acl_users import (
 from topologies.servers.closed_for_restore import closed_for, users_while_closed
 from topologies.servers.node_connections import Command, Link, title_of
 from topologies.servers.replies import Reply, info_fields, items, text
-from topologies.servers.server_connection import Refused
+from topologies.servers.server_connection import Refused, Server
 from topologies.servers.write_ban import save_write_ban, ways_out_of_ban
-from topologies.spec.acl_syntax import Categories
+from topologies.spec.acl_syntax import Categories, with_named_channels
 from topologies.spec.user_names import APPLICATION_USER, DEFAULT_USER, SERVICE_USERS
 from topologies.stack.consent import has_consent
 from topologies.stack.inventory import Access, Login, NodeEntry
@@ -59,7 +59,7 @@ def _present_users_for(link: Link, access: Access) -> dict[str, User]:
 def users_of(link: Link, access: Access) -> dict[str, str]:
     """By user, how the users of a server differ from those that it should have; nothing where the inventory has no rules."""
     wanted = _present_users_for(link, access)
-    return user_problems(wanted, _live_users(link), _categories(link)) if wanted else {}
+    return user_problems(wanted, live_users(link), command_categories(link)) if wanted else {}
 
 
 def restore_users(link: Link, access: Access) -> dict[str, str]:
@@ -94,7 +94,7 @@ def user_changes(link: Link, access: Access, wanted: Mapping[str, User]) -> tupl
     """
     if not wanted:
         return {}, []
-    live, categories = _live_users(link), _categories(link)
+    live, categories = live_users(link), command_categories(link)
     problems = user_problems(wanted, live, categories)
     default = wanted.get(DEFAULT_USER)
     # Also when it is off already: the start script of a node that has just loaded its data may be about to turn it on.
@@ -146,7 +146,8 @@ def _is_replaying(link: Link) -> bool:
 
 def _set_user(name: str, user: User) -> list[str]:
     logins = ["nopass"] if user.needs_no_password else [f"#{digest}" for digest in user.passwords]
-    return ["ACL", "SETUSER", name, "reset", "on" if user.enabled else "off", *logins, *user.rules]
+    rules = with_named_channels(" ".join(user.rules)).split()
+    return ["ACL", "SETUSER", name, "reset", "on" if user.enabled else "off", *logins, *rules]
 
 
 def _rotate(name: str, live: User, wanted: User) -> list[str]:
@@ -155,11 +156,11 @@ def _rotate(name: str, live: User, wanted: User) -> list[str]:
     return ["ACL", "SETUSER", name, *(f"#{one}" for one in new), *(f"!{one}" for one in old)]
 
 
-def _live_users(link: Link) -> dict[str, User]:
+def live_users(link: Server) -> dict[str, User]:
     return dict(live_user(text(line)) for line in items(link.ask("ACL", "LIST")))
 
 
-def _categories(link: Link) -> Categories:
+def command_categories(link: Server) -> Categories:
     """`all` is asked for too, because the commands of a module need not be in any category."""
     names = [text(name) for name in items(link.ask("ACL", "CAT"))]
     replies: list[Reply | Refused] = link.try_all([*(["ACL", "CAT", name] for name in names), ["COMMAND", "LIST"]])

@@ -96,6 +96,11 @@ def without_msetex(rules: str) -> str:
     return re.sub(rf"(?<![^\s(])({granting})(?![^\s)])", r"\1 -msetex", rules, flags=re.IGNORECASE)
 
 
+def with_named_channels(rules: str) -> str:
+    """ACL rules that allow only the channels that they name, also in selectors, whatever `acl-pubsub-default` says."""
+    return "resetchannels " + re.sub(r"(?<!\S)\(", "(resetchannels ", rules)
+
+
 def may_publish(rights: Rights, channel: str) -> bool:
     """Whether one set of rules allows PUBLISH on a channel whose name has no `!` and no space."""
     # fnmatch negates a set with `!`, Redis with `^`.

@@ -45,7 +45,7 @@ from topologies.throwaway.names import new_name
 from topologies.throwaway.network import claim_network
 from topologies.throwaway.removal import SANDBOX, remove_abandoned, remove_stack
 from topologies.util.progress import Report
-lazy from topologies.throwaway.ready import make_ready
+lazy from topologies.throwaway.ready import first_interpretation, make_ready
 
 AT_ONCE = 8
 
@@ -149,6 +149,8 @@ def _start(client: Any, pool: Executor, plan: Plan, held: ExitStack) -> Throwawa
     _finish([lease, tunnel, *others])
     secrets = new_secrets.result()
     image_id = client.api.inspect_image(plan.image)["Id"]
+    if plan.spec.parameters or plan.spec.users:
+        plan = plan.interpreted(first_interpretation(_access(plan, secrets, image_id, ""), plan.spec))
     observation = finish_setup(_access(plan, secrets, image_id, ""))
     version = " ".join(sorted({node.info.version for node in observation.nodes if node.info}))
     connection = outputs.connection(plan, secrets.passwords, secrets.certificates.ca)

@@ -14,9 +14,10 @@ from tests.live.outages import SETTLE_SECONDS, SPECS, Outages
 from tests.waiting import wait_until
 from topologies.docker.images import module_commands
 from topologies.errors import ExitCode
+from topologies.health.observing.interpretation import NotAsWritten
 from topologies.plan.addresses import addressing
 from topologies.plan.nodes import make_plan
-from topologies.provision.preflight.parameter_trial import refusal
+from topologies.provision.preflight.parameter_trial import try_plan
 from topologies.remedies import Remedy
 from topologies.spec.fields.stack import Spec
 
@@ -67,7 +68,11 @@ def stand_in(name, check, base="redis-8.8"):
 
 def trial_of(image, **fields):
     spec = Spec.model_validate({"engine": {"image": image, "version": "8.8"}, **fields})
-    return refusal(engine(), make_plan(spec, "t-trial", addressing(7)))
+    try:
+        try_plan(engine(), make_plan(spec, "t-trial", addressing(7)))
+    except NotAsWritten as refusal:
+        return str(refusal)
+    return None
 
 
 @pytest.mark.parametrize(

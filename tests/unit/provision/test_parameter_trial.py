@@ -1,8 +1,11 @@
 """Declared parameters are tried on a server of their own when they, or the image, are new."""
 
+from dataclasses import replace
+
 from topologies.docker.engine.engine_state import EngineState, FoundContainer
 from topologies.plan.addresses import addressing
-from topologies.plan.nodes import PARAMETERS_LABEL, Plan, make_plan
+from topologies.plan.interpretation import Interpretation
+from topologies.plan.nodes import AS_WRITTEN_LABEL, PARAMETERS_LABEL, Plan, make_plan
 from topologies.provision.preflight.parameter_trial import is_due
 from topologies.spec.fields.stack import Spec
 
@@ -40,3 +43,15 @@ def test_more_open_files_than_by_default_are_tried_since_the_engine_may_have_les
     assert not is_due(plan, state_of(plan, plan))
     fewer = plan_of(limits={"files": 10000}, parameters={"hz": 20})
     assert fewer.carrier_labels == parameters.carrier_labels
+
+
+def test_what_a_server_has_not_taken_as_written_is_asked_again_by_every_update() -> None:
+    for plan in (plan_of(), plan_of(parameters={"databases": 16})):
+        assert is_due(plan, state_of(plan, plan.interpreted(Interpretation({"databases": "1"}))))
+        assert not is_due(plan, state_of(plan, plan.interpreted(Interpretation())))
+
+
+def test_the_parameters_of_an_earlier_release_are_tried_again_because_nobody_has_asked_its_server() -> None:
+    plan = plan_of(parameters={"hz": 20})
+    labels = {name: value for name, value in plan.carrier_labels.items() if name != AS_WRITTEN_LABEL}
+    assert is_due(plan, state_of(plan, replace(plan, carrier_labels=labels)))

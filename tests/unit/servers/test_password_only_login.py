@@ -63,7 +63,7 @@ def test_a_further_user_disconnects_no_application(server):
 
 def test_turning_it_off_disconnects_those_who_used_it(server):
     restore_users(server, access_of(password_only_login=False))
-    assert server.users["default"] == ["off"]
+    assert server.users["default"] == ["off", "resetchannels"]
     assert KILL in server.sent
 
 

@@ -437,7 +437,7 @@ REFUSED: list[tuple[str, dict[str, Any], dict[str, Any], str]] = [
         "sentinel",
         {"parameters": {"replica-priority": 10}},
         {"parameters": {"replica-priority": 0}},
-        "parameters.replica-priority is 0, so no replica can ever take over; use 1 or more, or remove it",
+        "parameters.replica-priority is 0, so no replica can ever take over; use 2 or more, or remove it",
     ),
     (
         "cluster",
@@ -455,6 +455,20 @@ REFUSED: list[tuple[str, dict[str, Any], dict[str, Any], str]] = [
 ]
 
 DOUBTED: list[tuple[str, dict[str, Any], dict[str, Any], str]] = [
+    (
+        "sentinel",
+        {"parameters": {"replica-priority": 2}},
+        {"parameters": {"replica-priority": 1}},
+        "parameters.replica-priority is 1, so a switchover through the sentinels cannot give the replica that you name a better "
+        "one; use 2 or more, or remove it",
+    ),
+    (
+        "sentinel",
+        {"users": {"events": "+publish"}},
+        {"users": {"events": "+publish"}, "parameters": {"acl-pubsub-default": "allchannels"}},
+        "users.events is +publish, so this user may publish on __sentinel__:hello, and make the sentinels follow any server; "
+        "name its channels, for example &events:*, or add -publish",
+    ),
     (
         "cluster",
         {"shards": 48},

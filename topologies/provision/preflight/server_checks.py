@@ -3,6 +3,8 @@
 Imports are local because they load the Redis client or cryptography, and few updates need those.
 """
 
+import dataclasses
+
 import docker
 import pulumi
 
@@ -12,17 +14,21 @@ from topologies.provision.preflight import entry_trial, parameter_trial
 from topologies.provision.preflight.existing_nodes import own_containers
 from topologies.provision.preflight.imported_nodes import nodes_with_other_storage
 from topologies.provision.preflight.survey import Clients
-from topologies.provision.preflight.update import Update, refuse
+from topologies.provision.preflight.update import PlanRefused, Update, refuse
 from topologies.remedies import Remedy, advised
 from topologies.stack.consent import has_consent
+lazy from topologies.health.observing.interpretation import NotAsWritten
 lazy from topologies.operations.converge.standby_links import require_source
 lazy from topologies.provision.preflight import stored_data
 lazy from topologies.provision.preflight.change_preview import data_refusal, kept_files_refusal, preview_change, unseen_nodes
 lazy from topologies.security.ca_folder import ca_folder, read_ca_folder
 
 
-def check_with_servers(update: Update, clients: Clients) -> None:
-    """Raise a ToolkitError if the update would fail or cost data, and describe a change of the topology."""
+def check_with_servers(update: Update, clients: Clients) -> Update:
+    """Raise a ToolkitError if the update would fail or cost data, and describe a change of the topology.
+
+    Returns the update, whose plan has what a server makes of the parameters and users.
+    """
     plan = update.plan
     client = _client_with_passwords(update, clients)
     if plan.spec.tls.is_on:
@@ -32,15 +38,24 @@ def check_with_servers(update: Update, clients: Clients) -> None:
     _require_own_volumes(update)
     if update.affects_data or update.has_kept_data or update.lowers_memory:
         require_fitting_data(update, clients)
-    needs_trial = update.replaced or parameter_trial.is_due(plan, update.existing)
-    if needs_trial and (refusal := parameter_trial.refusal(client, plan)):
-        refuse(plan.stack, refusal)
+    if update.replaced or parameter_trial.is_due(plan, update.existing):
+        update = _after_trial(update, client)
     if update.shape_change.leaving or update.moved_from:
         _require_merged_files(update)
     if update.has_kept_data:
         _require_readable_entries(update, clients)
     if update.shape_change.is_needed(plan):
         _require_safe_shape_change(update, client)
+    return update
+
+
+def _after_trial(update: Update, client: docker.DockerClient) -> Update:
+    plan = update.plan
+    try:
+        interpretation = parameter_trial.try_plan(client, plan)
+    except NotAsWritten as refusal:
+        raise PlanRefused(plan.stack, refusal.reasons) from None
+    return dataclasses.replace(update, plan=plan.interpreted(interpretation))
 
 
 def _client_with_passwords(update: Update, clients: Clients) -> docker.DockerClient:
@@ -105,4 +120,4 @@ def _require_safe_shape_change(update: Update, client: docker.DockerClient) -> N
     refuse(plan.stack, *change.problems)
     for line in change.losses:
         pulumi.log.warn(f"accepted: {line}")
-    pulumi.log.info("\n  ".join((f"stack {plan.stack} changes online; no data node is replaced for it:", *change.lines)))
+    pulumi.log.info("\n  ".join((f"stack {plan.stack} changes online:", *change.lines)))

@@ -70,9 +70,15 @@ def _rules(spec: Spec, path: str, rules: str) -> Iterator[SpecFinding]:
         yield refuse(path, rules, reason, remedy, "engine.name", "engine.version")
     if known and not wrong:
         yield from _doubts(spec, path, rights, known)
-    if spec.topology == "sentinel" and not wrong and any(may_publish(one, SENTINEL_CHANNEL) for one in rights):
+    if spec.topology == "sentinel" and not wrong and _may_publish_to_sentinels(spec, rules, rights):
         reason = f"so this user may publish on {SENTINEL_CHANNEL}, and make the sentinels follow any server"
         yield warn(path, rules, reason, "name its channels, for example &events:*, or add -publish", "topology")
+
+
+def _may_publish_to_sentinels(spec: Spec, rules: str, rights: tuple[Rights, ...]) -> bool:
+    if spec.parameters.get("acl-pubsub-default") == "allchannels" and "resetchannels" not in rules.lower():
+        rights = tuple(one.with_rule("allchannels") for one in rights)
+    return any(may_publish(one, SENTINEL_CHANNEL) for one in rights)
 
 
 def _unknown_words(rights: Rights, known: Mapping[str, frozenset[str]], engine: str) -> Iterator[tuple[str, str]]:
