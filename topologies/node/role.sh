@@ -294,6 +294,11 @@ settle_role() {
     rm -f "$DATA/restored" || die "cannot remove $DATA/restored"
 }
 
+# With these lines `up` knows whether another start would change anything (topologies/operations/converge/due_restarts.py).
+note_declared_parameters() {
+    grep -v '^masterauth ' "$shared/declared.conf" > "$RUN/started-with" || die "cannot write to $RUN"
+}
+
 # Records on the volume its stack, node, engine, limits and address index, for the checks in topologies/provision/.
 # The volume's labels cannot change, so they may be outdated.
 write_identity() {

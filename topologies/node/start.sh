@@ -57,6 +57,7 @@ prepare_data_node() {
     correct_field_expiries
     write_identity
     rm -f "$LAST_OFFSET"
+    note_declared_parameters
 }
 
 # While it runs

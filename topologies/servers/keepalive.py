@@ -19,16 +19,16 @@ class Keepalive:
         self._stream = stream
         self._lock = lock
         self._pause_seconds = timeout_seconds / LINES_PER_TIMEOUT
-        self._stopped = threading.Event()
+        self._ended = threading.Event()
         self._thread = threading.Thread(target=self._run, name="keepalive", daemon=True)
         self._thread.start()
 
-    def stop(self) -> None:
-        self._stopped.set()
+    def end(self) -> None:
+        self._ended.set()
         self._thread.join()
 
     def _run(self) -> None:
-        while not self._stopped.wait(self._pause_seconds):
+        while not self._ended.wait(self._pause_seconds):
             if not self._lock.acquire(blocking=False):
                 continue
             try:

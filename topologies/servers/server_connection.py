@@ -95,7 +95,7 @@ class ServerConnection[R]:
     def close(self) -> None:
         self._is_open = False
         if self._keepalive:
-            self._keepalive.stop()
+            self._keepalive.end()
         self._connection.disconnect()
 
     def __enter__(self) -> Self:

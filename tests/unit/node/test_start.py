@@ -10,7 +10,7 @@ from topologies.paths import NODE_SCRIPTS
 CHECKS = "restrict_data_folder note_missed_end stay_down_if_forgotten remove_leftovers set_aside_files_of_former_node"
 PREPARES = (
     "restore_original_increments set_aside_unused_files repair_cluster_state fail_over_after_crash cut_zero_tail "
-    "prune_kept_files pin_at_start settle_role correct_field_expiries write_identity"
+    "prune_kept_files pin_at_start settle_role correct_field_expiries write_identity note_declared_parameters"
 )
 OTHER_STEPS = (
     "write_sentinel_conf start_watcher stop_watcher note_modules hand_over rewrite_field_expiries review_pin_before_stop "

@@ -8,7 +8,7 @@ import pytest
 from topologies.servers.keepalive import Keepalive
 
 
-def test_it_writes_only_while_nobody_else_uses_the_socket_and_not_after_its_stop():
+def test_it_writes_only_while_nobody_else_uses_the_socket_and_not_after_its_end():
     ours, server = socket.socketpair()
     lock = threading.Lock()
     with ours, server:
@@ -19,5 +19,5 @@ def test_it_writes_only_while_nobody_else_uses_the_socket_and_not_after_its_stop
                 server.recv(1)
         server.settimeout(30)
         assert server.recv(1) == b"\n"
-        keepalive.stop()
+        keepalive.end()
         assert "keepalive" not in {thread.name for thread in threading.enumerate()}

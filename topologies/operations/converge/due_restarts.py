@@ -19,7 +19,7 @@ HISTOGRAMS, SLOT_STATISTICS = "key-memory-histograms", "cluster-slot-stats-enabl
 TRACKING_MEMORY = {HISTOGRAMS: ("yes",), SLOT_STATISTICS: ("yes", "mem")}
 """Values for which a server with HISTOGRAMS tracks the memory of each key. It can stop that at any time, but not begin it."""
 STARTED_WITH = "/tmp/node/started-with"  # noqa: S108 - inside the container
-"""Written by topologies/node/start.sh."""
+"""Written by topologies/node/role.sh."""
 
 
 def due_restarts(fleet: Fleet, inventory: Inventory) -> dict[str, tuple[str, ...] | ToolkitError]:
