@@ -3,6 +3,7 @@
 . "$scripts/event_files.sh"
 OPEN_RUN=$EVENTS/open-run # exists from the record of a start until that of its end
 INCIDENT=$EVENTS/incident # `status` reads the records only if this file is new
+HANDOVERS=$RUN/handovers  # how many had been announced after the last promotion
 STEP_DOWN_SECONDS=5
 
 # Prints the Unix time. The `date` of busybox may not know fractions of a second.
@@ -35,18 +36,24 @@ last_sign_of_life() {
     stat -c %Y "$OPEN_RUN" "$LAST_OFFSET" "$HISTORIES"/* 2>/dev/null | sort -n | tail -n 1
 }
 
-# For a start, before it changes a file: the whole container may have been killed, and then nobody has noted that.
-note_missed_end() {
-    local seen_at
-    if [ -e "$EVENTS/runs" ]; then
-        [ -e "$OPEN_RUN" ] || return 0
-    else # The last run was one of a release without these records.
-        [ -e "$RUNNING" ] || return 0
-    fi
-    seen_at=$(last_sign_of_life)
-    note_event runs "$(event_time)" killed "seen_at=$seen_at"
+note_kill() {
+    note_event runs "$(event_time)" killed "seen_at=$(last_sign_of_life)"
     rm -f "$OPEN_RUN"
     mark_incident
+}
+
+# For a start, before it changes a file. Nobody has noted the end of the last run if its whole container was killed, or if its
+# supervisor was of an earlier release.
+note_missed_end() {
+    if [ -e "$OPEN_RUN" ]; then
+        note_kill
+    elif [ -e "$EVENTS/runs" ]; then
+        return 0
+    elif [ -e "$RUNNING" ]; then
+        note_kill
+    elif [ -e "$PINNED/note" ]; then # A clean stop writes it last.
+        note_event runs "$(date -r "$PINNED/note" +%s)" stopped status=0
+    fi
 }
 
 note_start() {
@@ -84,18 +91,38 @@ watch_role() {
     followed=$link_primary
 }
 
-# has_stepped_down FORMER_PRIMARY: true if it is alive, and becomes a replica as it does in a switchover.
-has_stepped_down() {
-    local former="$1" until_ms
+# announce_handover SUCCESSOR: after a stop, the successor finds nobody to ask. So it is told with a command that nobody else has a
+# use for, and that INFO counts.
+announce_handover() {
+    local successor="$1"
+    ask admin "$successor" "$PORT" SLOWLOG HELP >/dev/null
+}
+
+announced_handovers() {
+    ask monitor 127.0.0.1 "$PORT" INFO commandstats | sed -n 's/^cmdstat_slowlog|help:calls=\([0-9]*\),.*/\1/p'
+}
+
+has_new_handover() {
+    local count known=''
+    count=$(announced_handovers)
+    read -r known 2>/dev/null < "$HANDOVERS"
+    [ -n "$count" ] && [ "$count" != "$known" ]
+}
+
+# departure_of FORMER_PRIMARY: prints `handed_over`, `stepped_down` if it has become a replica as in any switchover, or `failed`.
+departure_of() {
+    local former="$1" until_ms role
     until_ms=$(($(now_ms) + STEP_DOWN_SECONDS * 1000))
-    while [ "$(now_ms)" -lt "$until_ms" ]; do
-        case $(role_of "$former") in
-            slave) return 0 ;;
-            master) sleep 0.2 ;;
-            *) return 1 ;;
-        esac
+    while role=$(role_of "$former") && [ "$role" = master ] && [ "$(now_ms)" -lt "$until_ms" ]; do
+        sleep 0.2
     done
-    return 1
+    if has_new_handover; then
+        echo handed_over
+    elif [ "$role" = slave ]; then
+        echo stepped_down
+    else
+        echo failed
+    fi
 }
 
 # A node that leaves a cluster becomes a primary without slots.
@@ -103,7 +130,7 @@ has_own_slots() { me CLUSTER NODES | grep 'myself,master' | cut -d ' ' -f 9- | g
 
 # note_promotion FORMER_PRIMARY
 note_promotion() {
-    local former="$1" promoted_at history stepped_down=no
+    local former="$1" promoted_at history departure=''
     promoted_at=$(event_time)
     if [ -e "$DATA/fenced" ]; then # A restore sets the roles anew.
         return 0
@@ -113,21 +140,16 @@ note_promotion() {
     fi
     history=$(ask monitor 127.0.0.1 "$PORT" INFO replication | field master_replid2)
     case $former in
-        127.0.0.1 | *[!0-9.]*) former='' ;; # It has followed another site, or nobody.
+        "${ADDRESS%.*}".*) departure=$(departure_of "$former") ;;
+        127.0.0.1) former=nobody ;;
+        *) former=site ;;
     esac
-    if [ -n "$former" ] && has_stepped_down "$former"; then
-        stepped_down=yes
-    fi
-    note_event roles "$promoted_at" promoted "former=$former" "history=$history" "stepped_down=$stepped_down"
-    if [ "$stepped_down" = no ]; then
+    note_event roles "$promoted_at" promoted "former=$former" "history=$history" "departure=$departure"
+    if [ "$departure" = failed ]; then
         mark_incident
     fi
-}
-
-# note_handover SUCCESSOR: after a stop, the successor finds nobody to ask whether its promotion was planned.
-note_handover() {
-    local successor="$1"
-    note_event roles "$(event_time)" handed_over "successor=$successor"
+    sleep 1 # A primary that has stepped down may announce that only now.
+    announced_handovers > "$HANDOVERS"
 }
 
 # note_deposition SUCCESSOR: this node steps down, but the sentinels had replaced it without its knowledge.

@@ -135,7 +135,7 @@ hand_over() {
         handed_over=yes
         me CONFIG SET shutdown-timeout 0 >/dev/null # the successor has everything: do not wait for replicas while clients hang here
         say "handed over to $successor in $(($(now_ms) - began_ms)) ms"
-        note_handover "$successor"
+        announce_handover "$successor" & # clients wait for the end of this server
         return 0
     else
         say "stopping without a successor, because $obstacle"

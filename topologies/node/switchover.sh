@@ -67,7 +67,6 @@ switch_over() {
     else
         say "$successor has taken over on request, but this node could not follow it and save that"
     fi
-    note_handover "$successor"
 }
 
 # take_request CLIENT_ID REPLICA: a request that is left standing makes the command ask a sentinel instead.

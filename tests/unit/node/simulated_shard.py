@@ -24,7 +24,7 @@ SHELL = r"""
 command() { echo client; } # nothing is looked for on this machine
 scripts=$0
 . "$0/load.sh"
-note_event() { :; }
+note_event() { :; }; announce_handover() { :; }
 call() { # one at a time
     until mkdir turn 2>/dev/null; do :; done
     echo "$*" >&3

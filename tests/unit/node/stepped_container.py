@@ -94,6 +94,7 @@ class SteppedContainer:
         files["config/scripts/common.sh"] = files["config/scripts/common.sh"].replace("DATA=/data", "DATA=$ROOT/data")
         files["config/scripts/health.sh"] = files["config/scripts/health.sh"].replace("/proc/1/fd/1", "$ROOT/log")
         files["config/scripts/common.sh"] += STEP + HOOKS
+        files["config/scripts/events.sh"] += "announce_handover() { :; }\n"  # it runs in the background, and changes nothing
         files |= {"bin/redis-cli": "", "bin/redis-server": f"#!/usr/bin/env sh\n{STEP}{SERVER}"}
         for name, text in files.items():
             (root / name).parent.mkdir(parents=True, exist_ok=True)

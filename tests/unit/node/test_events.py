@@ -9,11 +9,11 @@ from topologies.events.event import parse_records
 from topologies.paths import NODE_SCRIPTS
 
 PRELUDE = """
-scripts=$0 DATA=$PWD ADDRESS=10.0.0.1 SHARD_PEERS=10.0.0.2 TOPOLOGY=sentinel PORT=1
+scripts=$0 DATA=$PWD RUN=$PWD ADDRESS=10.0.0.1 SHARD_PEERS=10.0.0.2 TOPOLOGY=sentinel PORT=1
 RUNNING=running LAST_OFFSET=last-offset HISTORIES=histories PINNED=pinned MANIFEST=manifest
 . "$0/events.sh"
 now_ms() { echo $(($(date +%s) * 1000)); }
-ask() { :; }; field() { echo former-history; }; run_job() { "$@"; }
+ask() { cat answer 2>/dev/null; }; sleep() { :; }; field() { echo former-history; }; run_job() { "$@"; }
 """
 
 
@@ -41,8 +41,9 @@ def test_only_a_run_without_an_end_counts_as_killed(run, tmp_path):
     assert (tmp_path / "events/incident").exists()
 
 
-def test_a_run_of_an_earlier_release_counts_as_killed_by_its_own_marker(run):
-    assert [record.kind for record in run("touch running; mkdir events; note_missed_end")] == ["killed"]
+@pytest.mark.parametrize(("files", "kind"), [("running pinned/note", "killed"), ("pinned/note", "stopped")])
+def test_the_end_of_a_run_of_an_earlier_release_is_read_from_its_files(run, files, kind):
+    assert [record.kind for record in run(f"mkdir events pinned; touch {files}; note_missed_end; note_missed_end")] == [kind]
 
 
 def test_a_crash_loop_pushes_out_no_earlier_run(run, tmp_path):
@@ -54,15 +55,21 @@ def test_a_crash_loop_pushes_out_no_earlier_run(run, tmp_path):
 
 def test_a_volume_that_takes_nothing_disturbs_nobody(run, tmp_path):
     (tmp_path / "events").write_text("no folder")
-    assert run("set -e; note_start; note_handover 10.0.0.2; note_verdict id covered; mark_incident") == []
+    assert run("set -e; note_start; note_deposition 10.0.0.2; note_verdict id covered; mark_incident") == []
 
 
-@pytest.mark.parametrize(("answer", "stepped_down"), [("slave", "yes"), ("", "no"), ("BUSY", "no")])
-def test_a_promotion_is_noted_once_with_what_the_former_primary_says(run, tmp_path, answer, stepped_down):
+@pytest.mark.parametrize(("answer", "departure"), [("slave", "stepped_down"), ("", "failed"), ("BUSY", "failed")])
+def test_a_promotion_is_noted_once_with_what_the_former_primary_says(run, tmp_path, answer, departure):
     samples = "for link_primary in '' 10.0.0.3 10.0.0.2 '' ''; do watch_role; done"
     (record,) = run(f"role_of() {{ echo {answer}; }}; {samples}", "roles")
-    assert record.fields == {"former": "10.0.0.2", "history": "former-history", "stepped_down": stepped_down}
-    assert (tmp_path / "events/incident").exists() == (stepped_down == "no")
+    assert record.fields == {"former": "10.0.0.2", "history": "former-history", "departure": departure}
+    assert (tmp_path / "events/incident").exists() == (departure == "failed")
+
+
+def test_an_announced_handover_counts_for_one_promotion(run, tmp_path):
+    (tmp_path / "answer").write_text("cmdstat_slowlog|help:calls=1,usec=5\r\n")
+    records = run("role_of() { :; }; note_promotion 10.0.0.2; note_promotion 10.0.0.2", "roles")
+    assert [record.text("departure") for record in records] == ["handed_over", "failed"]
 
 
 @pytest.mark.parametrize("state", ["touch fenced", "TOPOLOGY=cluster; me() { echo id address myself,master - 0 0 0 connected; }"])
