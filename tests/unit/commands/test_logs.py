@@ -29,7 +29,9 @@ def containers(monkeypatch):
             raise NotFound(container)
         return logs[container]
 
-    engines = SimpleNamespace(of=lambda _node: SimpleNamespace(api=SimpleNamespace(logs=read)))
+    listed = [{"Names": [f"/redis-{INVENTORY.stack}-carrier"]}]
+    api = SimpleNamespace(logs=read, containers=lambda **_options: listed)
+    engines = SimpleNamespace(on=lambda _host: SimpleNamespace(api=api))
     monkeypatch.setattr(Stack, "access", lambda _stack: SimpleNamespace(inventory=INVENTORY))
     monkeypatch.setattr(command, "StackEngines", lambda *_arguments: engines)
     return logs
@@ -62,3 +64,17 @@ def test_following_prints_each_line_once_across_a_replacement(containers, capsys
     output = capsys.readouterr()
     assert output.out.splitlines() == ["node-2 | syncing", "node-2 | stopping", "node-2 | new"]
     assert output.err.count("cannot be read") == 1
+
+
+@pytest.mark.usefixtures("containers")
+def test_it_says_which_logs_it_has_cut(capsys):
+    assert exit_code(command.main, ["--stack", "shop", "--tail", "1"]) == ExitCode.OK
+    output = capsys.readouterr()
+    assert "ready" not in output.out
+    assert output.err == "note: cut to the last 1 lines of node-1; --since or a larger --tail shows more\n"
+
+
+@pytest.mark.usefixtures("containers")
+def test_an_unknown_name_is_answered_with_the_known_ones(capsys):
+    assert exit_code(command.main, ["--stack", "shop", "endpoint"]) == ExitCode.USAGE
+    assert "has no container 'endpoint'; it has node-1, node-2" in capsys.readouterr().err

@@ -6,6 +6,7 @@ from typing import Any
 
 from topologies.docker.engine.docker_client import TIMEOUT_SECONDS, docker_client
 from topologies.errors import Unreachable
+from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.inventory import Inventory, NodeEntry
 
 SILENT_SECONDS = 10.0
@@ -23,7 +24,7 @@ class StackEngines:
 
     def of(self, node: NodeEntry) -> Any:
         """The engine that runs the container of a node."""
-        return self._client(node.docker_host)
+        return self.on(node.docker_host)
 
     def reconnect(self) -> None:
         """Open new connections from now on: those to a machine that has lost its power lead nowhere."""
@@ -32,12 +33,12 @@ class StackEngines:
 
     def __iter__(self) -> Iterator[Any]:
         """All engines of the stack."""
-        return (self._client(name) for name in self._inventory.docker_hosts)
+        return (self.on(name) for name in self._inventory.docker_hosts)
 
     @property
     def helper(self) -> Any:
         """The engine for containers that belong to no node, such as clients of a drill."""
-        return self._client(self._inventory.helper_host)
+        return self.on(self._inventory.helper_host)
 
     def absent(self, nodes: Iterable[NodeEntry]) -> list[NodeEntry]:
         """Nodes whose container does not exist."""
@@ -45,19 +46,21 @@ class StackEngines:
         found = {
             (host, name.lstrip("/"))
             for host in {node.docker_host for node in wanted}
-            for entry in self._client(host).api.containers(all=True)
+            for entry in self.on(host).api.containers(all=True)
             for name in entry["Names"]
         }
         return [node for node in wanted if (node.docker_host, node.container) not in found]
 
-    def _client(self, docker_host: str) -> Any:
+    def on(self, docker_host: str) -> Any:
+        """The engine of a host of the stack, or with LOCAL_HOST the one that this environment uses."""
         if docker_host in self._clients:
             return self._clients[docker_host]
         asked, error = self._silent.get(docker_host, (0.0, None))
         if error is not None and time.monotonic() - asked < SILENT_SECONDS:
             raise error
+        address = LOCAL_HOST if docker_host == LOCAL_HOST else self._inventory.engine_address(docker_host)
         try:
-            found = docker_client(self._inventory.engine_address(docker_host), self._timeout_seconds)
+            found = docker_client(address, self._timeout_seconds)
         except Unreachable as error:
             self._silent[docker_host] = time.monotonic(), error
             raise
