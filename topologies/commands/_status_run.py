@@ -49,6 +49,7 @@ def show_status(stack: Stack, as_json: bool, watch: bool, interval: float) -> Ex
         # These two need only CPU time, so they fill the wait for Docker.
         edits = stack.edit_notes()
         facts = gathering.result()
+        observation = facts.observation  # it has lags and missing files, too
         judged = diagnose(replace(facts, notes=(*facts.notes, *returned.result(), *exposure.result())))
         if judged.causes:
             require_current_state(stack)  # an older state would be the real cause
