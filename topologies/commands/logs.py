@@ -14,8 +14,8 @@ from topologies.commands._time_window import SinceOption, TimeWindow, UntilOptio
 from topologies.errors import ExitCode, UsageError
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.inventory import Inventory
-lazy from topologies.docker.containers.node_logs import NodeLogs
-lazy from topologies.docker.containers.stack_containers import StackContainer, all_containers, declared_containers
+lazy from topologies.docker.containers.node_logs import NodeLogs, StackContainer
+lazy from topologies.docker.containers.stack_containers import all_containers, declared_containers
 lazy from topologies.docker.engine.stack_engines import StackEngines
 lazy from topologies.monitoring.image import CONTAINER as MONITORING_CONTAINER
 

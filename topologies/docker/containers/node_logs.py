@@ -8,12 +8,20 @@ from typing import Any
 
 from docker.errors import APIError, NotFound
 
-from topologies.docker.containers.stack_containers import StackContainer
 from topologies.docker.engine.stack_engines import StackEngines
 from topologies.errors import Unreachable
 from topologies.stack.inventory import NodeEntry
 
 _STAMPED = re.compile(r"^(\d{4}-\d\d-\d\dT[\d:.]+Z) (.*)$", re.MULTILINE)
+
+
+@dataclass(frozen=True)
+class StackContainer:
+    """`name` is that of the container without the stack's prefix, such as `node-1` or `backup-agent`."""
+
+    name: str
+    container: str
+    docker_host: str
 
 
 @dataclass(frozen=True)

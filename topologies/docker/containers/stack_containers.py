@@ -1,10 +1,10 @@
 """Finds the containers of a stack that have a log: its nodes, endpoints and agents."""
 
 import logging
-from dataclasses import dataclass
 
 from docker.errors import DockerException
 
+from topologies.docker.containers.node_logs import StackContainer
 from topologies.docker.engine.stack_engines import StackEngines
 from topologies.errors import Unreachable
 from topologies.plan.nodes import LABEL_PREFIX
@@ -12,15 +12,6 @@ from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.inventory import Inventory
 
 log = logging.getLogger(__name__)
-
-
-@dataclass(frozen=True)
-class StackContainer:
-    """`name` is that of the container without the stack's prefix, such as `node-1` or `backup-agent`."""
-
-    name: str
-    container: str
-    docker_host: str
 
 
 def declared_containers(inventory: Inventory) -> list[StackContainer]:
