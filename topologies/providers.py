@@ -389,9 +389,14 @@ def change_of(olds: dict[str, Any], news: dict[str, Any]) -> Change:
         leaving=tuple(NodeEntry.model_validate(entry) for entry in standing.get("leaving", ())),
         rebalance=any(count not in (None, _shards(news)) for count in (standing.get("shards"), _shards(olds))),
         accept_loss=bool(with_consent(news["inventory"])["spec"].get("change", {}).get("accept_loss")),
-        is_other_trust=_trusted_by_sentinels(olds) not in ("", news["inventory"].get("ca", "")),
+        is_other_trust=has_other_trust(olds, news["inventory"].get("ca", "")),
         was_up=bool(olds or standing.get("was_down")),
     )
+
+
+def has_other_trust(outputs: dict[str, Any], ca: str) -> bool:
+    """Whether the sentinels trust other certificates than `ca`, by the `outputs` of the last convergence."""
+    return _trusted_by_sentinels(outputs) not in ("", ca)
 
 
 def _trusted_by_sentinels(props: dict[str, Any]) -> str:

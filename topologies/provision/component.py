@@ -36,6 +36,8 @@ from topologies.spec.arguments import (
 from topologies.spec.fields.stack import Spec
 from topologies.spec.load import spec_from_data
 from topologies.spec.overrides import describe_overrides
+from topologies.spec.spellings import standard_spelling
+from topologies.spec.yaml_reader import YamlDocument
 from topologies.stack.consent import has_consent
 from topologies.stack.deployed_spec import describe_edits, edited_fields, own_changes
 from topologies.stack.program_project import overrides_key, parse_overrides, tell_spec
@@ -68,7 +70,7 @@ class _Declared(Topology):
             overrides = parse_overrides(running_settings(PROJECT).get(overrides_key(self.stack)), self.stack)
             spec = spec_from_data(data, f"{topology.capitalize()}({name!r})", self.stack, overrides)
             if overrides:
-                pulumi.log.info(describe_overrides(self.stack, overrides))
+                pulumi.log.info(describe_overrides(self.stack, overrides, YamlDocument(standard_spelling(data))))
             # Stacks that are created together must not take the same addresses.
             others = tuple(plan for stack, plan in _declared().items() if stack != self.stack)
             if is_mocked():

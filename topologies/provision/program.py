@@ -46,7 +46,9 @@ from topologies.spec.changed_fields import changed_fields
 from topologies.spec.checks import check
 from topologies.spec.fields.stack import Spec
 from topologies.spec.host_names import LOCAL_HOST
+from topologies.spec.overrides import describe_overrides
 from topologies.spec.problems import STRICT
+from topologies.spec.spec_files import read_spec
 from topologies.stack.absent_hosts import absent_hosts, name_of
 from topologies.stack.deployed_spec import deployed_spec
 from topologies.stack.inventory import Inventory
@@ -55,7 +57,7 @@ from topologies.stack.lock import UPDATE, Locks
 from topologies.stack.other_state import of_former_name
 from topologies.stack.pulumi_cli.failure_log import is_run_by_a_command
 from topologies.stack.pulumi_cli.virtualenv import require_virtualenv
-from topologies.stack.spec_project import PREVIEW_VARIABLE, SpecProject
+from topologies.stack.spec_project import PREVIEW_VARIABLE, SpecProject, overrides_in
 from topologies.stack.stack_config import OWNER_KEY, PROJECT
 from topologies.util.byte_sizes import format_bytes
 lazy from topologies.monitoring.receiver_check import require_valid_receivers
@@ -94,12 +96,21 @@ async def _begin_registrations() -> None:
 def prepare(stack: str, settings: dict[str, str]) -> TopologyArgs:
     """The plan of a stack by its configuration, and what exists of it; raises ToolkitError like `prepare_spec`."""
     deployed = spec_as_deployed(stack)
-    spec = deployed or SpecProject(running_home().workspace.folder).stack(stack).spec_by(settings)
+    spec = deployed or _declared_spec(stack, settings)
     passwords = own_password_inputs(stack, spec)
     with lasting_owner(stack, stack, settings.get(OWNER_KEY)) as owner:
         instance = Instance(stack, owner, resources=deployed_resources())
         args = prepare_spec(spec, instance, is_deployed=deployed is not None)
     return dataclasses.replace(args, passwords=passwords)
+
+
+def _declared_spec(name: str, settings: Mapping[str, str]) -> Spec:
+    """The spec of the stack's file with its overrides, which are announced."""
+    stack = SpecProject(running_home().workspace.folder).stack(name)
+    spec = stack.spec_by(settings)
+    if overrides := overrides_in(settings):
+        pulumi.log.info(describe_overrides(name, overrides, read_spec(stack.spec_file(settings))))
+    return spec
 
 
 def prepare_spec(spec: Spec, instance: Instance, is_deployed: bool = False) -> TopologyArgs:

@@ -3,13 +3,14 @@
 import copy
 import json
 from collections.abc import Iterator, Mapping
+from typing import Any
 
 from topologies.errors import InvalidInput
 from topologies.remedies import Remedy
 from topologies.spec.error_messages import path_of
-from topologies.spec.field_paths import FREE_SECTIONS, all_fields, general_path, listed, names_in, near
+from topologies.spec.field_paths import FREE_SECTIONS, all_fields, general_path, listed, may_be_secret, names_in, near
 from topologies.spec.merging import merge, remove
-from topologies.spec.problems import NO_VALUE, SpecFinding
+from topologies.spec.problems import HIDDEN, NO_VALUE, SpecFinding, show
 from topologies.spec.spellings import standard_spelling
 from topologies.spec.yaml_reader import YamlDocument, read_yaml
 
@@ -29,11 +30,34 @@ def overridden(document: YamlDocument, overrides: Mapping[str, str]) -> YamlDocu
     return changed
 
 
-def describe_overrides(stack: str, overrides: Mapping[str, str]) -> str:
-    """A reminder that editing these fields in the spec changes nothing."""
-    listed_values = ", ".join(f"{path}={value}" for path, value in sorted(overrides.items()))
+def describe_overrides(stack: str, overrides: Mapping[str, str], spec: YamlDocument) -> str:
+    """List the overrides, each with the values of `spec` that it hides: an edit of those changes nothing."""
+    lines = []
+    for name, text in sorted(overrides.items()):
+        hidden = ", ".join(_hidden_values(spec, name, text))
+        override = f"{name}={HIDDEN if may_be_secret(name) else text}"
+        lines.append(f"{override} hides {hidden}" if hidden else override)
     unset = Remedy.UP(stack, "--unset", min(overrides))
-    return f"set over the spec: {listed_values}; to end that: {unset.command()}"
+    return "\n  ".join((f"set over the spec of stack {stack}:", *lines, f"to end that: {unset.command()}"))
+
+
+def _hidden_values(spec: YamlDocument, name: str, text: str) -> Iterator[str]:
+    remaining = dict(_values(overridden(spec, {name: text}).data))
+    for path, value in _values(spec.data):
+        is_filled = value == {} and any(other.startswith(f"{path}.") for other in remaining)
+        if remaining.get(path) != value and not is_filled:
+            yield f"{path}: {HIDDEN if may_be_secret(path) else show(value)}"
+
+
+def _values(value: Any, path: tuple[str, ...] = ()) -> Iterator[tuple[str, Any]]:
+    """The path and the value of each field. An empty section is a value, and so is a secret that has fields of its own."""
+    field = ".".join(path)
+    is_free_secret = bool(path) and may_be_secret(field) and not names_in(field)
+    if isinstance(value, dict) and value and not is_free_secret:
+        for name, inner in value.items():
+            yield from _values(inner, (*path, str(name)))
+    else:
+        yield field, value
 
 
 def _apply(document: YamlDocument, name: str, text: str) -> Iterator[SpecFinding]:

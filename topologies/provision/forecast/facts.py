@@ -2,6 +2,7 @@
 
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
+from typing import Any
 
 import docker
 
@@ -16,6 +17,7 @@ from topologies.operations.converge.leaving_nodes import with_extra_nodes
 from topologies.operations.converge.shrinking import has_to_shrink
 from topologies.operations.reshard.module_state import without_rule_dumps
 from topologies.plan.endpoints import planned_endpoints
+from topologies.providers import has_other_trust
 from topologies.provision.preflight.change_preview import admin_access, declared_inventory, moves_slots
 from topologies.provision.preflight.update import Update
 from topologies.provision.resources.running_program import running_home
@@ -88,13 +90,14 @@ def gather(client: docker.DockerClient, update: Update, args: TopologyArgs, tran
         shrinking = _shrinking(fleet, update, answering)
     silent = [node.name for node in staying.data_nodes if node not in answering]
     following = _next_certificates(args) if declared.tls and staying.sentinels else NextCertificates("", {})
-    is_other_trust = bool(following and following.ca and access.inventory.ca not in ("", following.ca))
+    converged = _last_convergence(args)
+    is_other_trust = bool(following and following.ca and has_other_trust(converged, following.ca))
     return Facts(
         update=update,
         declared=declared,
         present=present,
         observation=observation,
-        deployed=_deployed_inventory(args),
+        deployed=Inventory.model_validate(converged["inventory"]) if converged else None,
         replaced=replaced,
         is_for_a_transform=not args.replaced_nodes(),
         start_parameters={name: answer for name, answer in restarts.items() if not isinstance(answer, ToolkitError)},
@@ -150,11 +153,12 @@ def _replaced_endpoints(update: Update) -> list[str]:
     return names
 
 
-def _deployed_inventory(args: TopologyArgs) -> Inventory | None:
+def _last_convergence(args: TopologyArgs) -> dict[str, Any]:
+    """Its outputs; empty if no update was completed."""
     for resource in args.deployed:
         if resource["type"] == CONVERGENCE_TYPE and stack_of(resource) == args.plan.stack:
-            return Inventory.model_validate(resource["outputs"]["inventory"])
-    return None
+            return dict(resource["outputs"])
+    return {}
 
 
 def _next_certificates(args: TopologyArgs) -> NextCertificates | None:

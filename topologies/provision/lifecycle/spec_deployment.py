@@ -19,7 +19,6 @@ from topologies.provision.lifecycle.renamed_spec import confirm_second_stack
 from topologies.provision.lifecycle.update_progress import run_update
 from topologies.remedies import Advice, Remedy
 from topologies.spec.fields.stack import Spec
-from topologies.spec.overrides import describe_overrides
 from topologies.stack.absent_hosts import absent_hosts
 from topologies.stack.deployed_settings import Deployed
 from topologies.stack.pulumi_cli.failures import NoStack
@@ -132,8 +131,6 @@ class SpecDeployment(Deployment):
                 report(f"the backend has no stack {stack}; it is created with the current passphrase")
             self.home.run("stack", "select", "--create")
         stack.override({path: value for path, value in changes.items() if stack.settings().get(path) != value})
-        if overrides := stack.overrides():
-            report(describe_overrides(stack.name, overrides))
 
     @override
     def engines_to_repair(self, report: Report) -> Engines:
