@@ -7,15 +7,15 @@ from typing import Annotated
 
 import typer
 
-from topologies.docker.engine.engine_affinity import on_its_engine
-from topologies.docker.engine.labelled_stacks import stacks_on_chosen_engine
 from topologies.errors import UsageError
-from topologies.stack.other_state import SHARING, of_other_state
-from topologies.stack.spec_project import NoStackYet
-from topologies.stack.stack import Project, Stack
+lazy from topologies.docker.engine.engine_affinity import on_its_engine
+lazy from topologies.docker.engine.labelled_stacks import stacks_on_chosen_engine
 lazy from topologies.provision.lifecycle.confirmation import require_meant
 lazy from topologies.provision.lifecycle.deployment import Deployment
 lazy from topologies.provision.lifecycle.find_deployment import deployment_of
+lazy from topologies.stack.other_state import SHARING, of_other_state
+lazy from topologies.stack.spec_project import NoStackYet
+lazy from topologies.stack.stack import Project, Stack
 
 YesOption = Annotated[bool, typer.Option("--yes", help="Do not ask at a terminal before data is replaced.")]
 

@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterable, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from functools import partial
 from pathlib import Path
-from typing import Annotated, Any, NoReturn
+from typing import TYPE_CHECKING, Annotated, Any, NoReturn
 
 import typer
 
@@ -26,11 +26,11 @@ from topologies.commands._signals import end_at_once_on_signals, interruptible
 from topologies.errors import ExitCode, ToolkitError
 from topologies.paths import state_folder
 from topologies.remedies import Advice, Message, as_message
-from topologies.stack.find_project import ProjectOptions, find_project
 from topologies.stack.program_state import SAVE
-from topologies.stack.stack import Project, Stack
 lazy from topologies.commands._chosen_stack import chosen_stack
 lazy from topologies.docker.engine.docker_context import use_docker_context
+lazy from topologies.stack.find_project import ProjectOptions, find_project
+lazy from topologies.stack.stack import Project, Stack
 
 DEBUG = "REDIS_TOPOLOGIES_DEBUG"
 """Environment variable: 1 shows the traceback of every error."""
@@ -50,7 +50,7 @@ def project_of(context: typer.Context, stack: str | None) -> Project:
     return find_project(stack, project_options(context))
 
 
-def stack_of(context: typer.Context, name: str | None) -> Stack:
+def stack_of(context: typer.Context, name: str | None) -> ChosenStack:
     """Resolve --stack, given before or after the subcommand. Raises UsageError if it is omitted and there are several."""
     name = context.obj if name is None else name
     _named_stacks.append(name)
@@ -62,8 +62,13 @@ def stack_option(*names: str, help_text: str) -> Any:
     return typer.Option(*names, metavar="NAME", help=help_text, parser=str, callback=stack_of, show_default=False)
 
 
+if TYPE_CHECKING:
+    ChosenStack = Stack
+else:  # typer evaluates the annotations of a command, also for its help, and that would import `Stack`
+    ChosenStack = object
+
 STACK_HELP = "The stack; with only one, it may be left out."
-StackOption = Annotated[Stack, stack_option("--stack", help_text=STACK_HELP)]
+StackOption = Annotated[ChosenStack, stack_option("--stack", help_text=STACK_HELP)]
 NameOption = Annotated[str | None, typer.Option("--stack", metavar="NAME", help=STACK_HELP, callback=lambda value: value)]
 """--stack as a plain name: for a stack that may not exist yet, and for command groups. `stack_of` resolves it."""
 JsonOption = Annotated[bool, typer.Option("--json", help="Print JSON for programs instead of text for people.")]

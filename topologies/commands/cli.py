@@ -27,6 +27,7 @@ lazy from topologies.health.observing.observation import observe_stack
 lazy from topologies.plan.config_files import trusted_certificates
 lazy from topologies.servers.application_client import primary_name
 lazy from topologies.servers.node_connections import Fleet, Link, endpoint, inside_endpoint
+lazy from topologies.servers.quick_look import only_primary, working_first_node
 lazy from topologies.servers.replies import text
 lazy from topologies.spec.host_names import LOCAL_HOST
 lazy from topologies.stack.inventory import Access, NodeEntry
@@ -64,7 +65,8 @@ def readable_ca(access: Access) -> str:
 
 def exec_command(access: Access, node: NodeEntry, user: str, arguments: list[str], terminal: bool) -> list[str]:
     """The docker command that runs the client in the node's container."""
-    options = client_options(access, node, user, None, trusted_certificates(node.kind))
+    ca_file = trusted_certificates(node.kind) if node.tls_port else ""  # its module loads the whole spec
+    options = client_options(access, node, user, None, ca_file)
     return _in_container(access.inventory.engine_address(node.docker_host), node.container, options, arguments, terminal)
 
 
@@ -82,7 +84,10 @@ def _in_container(engine: str, container: str, options: list[str], arguments: li
 
 def default_node(access: Access) -> str:
     """The primary; when there is none, or in a cluster, any node that answers."""
-    if access.inventory.topology != "cluster":
+    is_cluster = access.inventory.topology == "cluster"
+    if name := working_first_node(access) if is_cluster else only_primary(access):
+        return name
+    if not is_cluster:
         try:
             return primary_name(access)
         except CheckFailed:

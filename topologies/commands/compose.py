@@ -1,9 +1,7 @@
 """Leads the Redis service of a Compose project to a stack, through an override file."""
 
-from collections.abc import Mapping
 from contextlib import closing
-from dataclasses import dataclass, replace
-from pathlib import Path
+from dataclasses import replace
 from typing import Annotated, Any
 
 import typer
@@ -14,6 +12,7 @@ from topologies.errors import CheckFailed, ToolkitError, UsageError
 from topologies.remedies import Advice, Remedy, by_hand
 lazy from topologies.commands.migrate import progress_output, show
 lazy from topologies.compose import forwarder, override
+lazy from topologies.compose.override import Change
 lazy from topologies.compose.override_file import read_override
 lazy from topologies.compose.project import ComposeProject, choose_service, container_of, projects_sharing, read_project
 lazy from topologies.compose.service import server_of_service
@@ -30,26 +29,10 @@ lazy from topologies.migration.source_server import Login
 lazy from topologies.operations.saving import save_copied_keys
 lazy from topologies.plan.nodes import FORWARDER_LABEL
 lazy from topologies.spec.host_names import LOCAL_HOST
-lazy from topologies.stack.inventory import Access, Inventory
+lazy from topologies.stack.inventory import Access
 lazy from topologies.util.waiting import wait_until
 
 READY_SECONDS = 60.0
-
-
-@dataclass(frozen=True)
-class Change:
-    """The forwarder that replaces the service `name`, which listens on `port`, and the `file` that gets it."""
-
-    project: "ComposeProject"  # quoted, or the dataclass would import it
-    file: Path
-    name: str
-    port: int
-    service: Mapping[str, Any]
-    inventory: "Inventory"
-
-    def save(self) -> None:
-        content = override.with_forwarder(self.file, self.name, self.service, self.inventory)
-        override.save_override(self.project, self.file, content)
 
 
 def main(

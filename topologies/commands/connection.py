@@ -47,9 +47,12 @@ def main(
     if raw and not as_env:
         raise UsageError("--raw goes with --env only")
     connection, side = current_connection(stack, user), "inside" if inside else "host"
+    inventory = stack.access().inventory
+    stored = connection
     if not (published or (inside and not as_json)):
-        connection = fastest_connection(connection, stack.access().inventory)
-    if not (inside or as_json) and (warning := address_warning(stack.access().inventory, for_sentinel_clients=as_env)):
+        connection = fastest_connection(stored, inventory)
+    reaches_containers = connection != stored
+    if not (inside or as_json or reaches_containers) and (warning := address_warning(inventory, for_sentinel_clients=as_env)):
         make_console(stderr=True).print(f"warning: {warning!s}", soft_wrap=True)
     if as_json:
         print_json(connection)

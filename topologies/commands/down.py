@@ -1,17 +1,17 @@
 """Takes a stack down. Data volumes are kept unless asked otherwise."""
 
-from typing import Annotated
+from typing import Annotated, Literal
 
 import typer
 
-from topologies.commands._chosen_stack import chosen_deployment
 from topologies.commands._command import NameOption, new_app, project_of, project_options
 from topologies.commands._log import take_verbose
 from topologies.commands._spec_file import PASSES_OPTIONS_TO_PULUMI, deployed_from, spec_argument
-from topologies.provision.lifecycle.deployment import Deployment
-from topologies.provision.lifecycle.spec_deployment import SpecDeployment
-from topologies.provision.lifecycle.take_down import Data, take_down
-from topologies.stack.find_project import project_for_files
+lazy from topologies.commands._chosen_stack import chosen_deployment
+lazy from topologies.provision.lifecycle.deployment import Deployment
+lazy from topologies.provision.lifecycle.spec_deployment import SpecDeployment
+lazy from topologies.provision.lifecycle.take_down import take_down
+lazy from topologies.stack.find_project import project_for_files
 
 app = new_app()
 
@@ -20,7 +20,7 @@ app = new_app()
 def main(
     context: typer.Context,
     stack: NameOption = None,
-    data: Annotated[Data, typer.Option(help="What becomes of the data volumes.")] = "keep",
+    data: Annotated[Literal["keep", "delete"], typer.Option(help="What becomes of the data volumes.")] = "keep",
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Name the stack and its data, and change nothing.")] = False,
     yes: Annotated[bool, typer.Option("--yes", help="Do not ask before data is deleted.")] = False,
 ) -> int:

@@ -6,6 +6,7 @@ from dataclasses import asdict, dataclass
 lazy from rich.table import Table
 
 from topologies.commands._command import JsonOption, StackOption
+from topologies.commands._libraries import import_clients
 from topologies.commands._output import make_console, print_json
 from topologies.errors import ExitCode, Unreachable
 from topologies.remedies import Advice
@@ -62,6 +63,7 @@ def main(stack: StackOption, as_json: JsonOption = False) -> ExitCode:
 
     It changes nothing. `verify` goes further and tries the stack out; `check` reads spec files, and `doctor` checks this machine.
     """
+    import_clients()
     access = stack.access()
     inventory = access.inventory
     with Fleet(access) as fleet:

@@ -12,12 +12,12 @@ from topologies.commands._escapes import printable
 from topologies.commands._output import make_console
 from topologies.commands._time_window import SinceOption, TimeWindow, UntilOption, local_time, parse_window
 from topologies.errors import ExitCode, UsageError
-from topologies.spec.host_names import LOCAL_HOST
-from topologies.stack.inventory import Inventory
 lazy from topologies.docker.containers.node_logs import NodeLogs, StackContainer
 lazy from topologies.docker.containers.stack_containers import all_containers, declared_containers
 lazy from topologies.docker.engine.stack_engines import StackEngines
 lazy from topologies.monitoring.image import CONTAINER as MONITORING_CONTAINER
+lazy from topologies.spec.host_names import LOCAL_HOST
+lazy from topologies.stack.inventory import Inventory
 
 POLL_SECONDS = 1.0
 ENGINE_TIMEOUT_SECONDS = 15

@@ -9,6 +9,7 @@ lazy from rich.table import Table
 lazy from rich.text import Text
 
 from topologies.commands._command import JsonOption
+from topologies.commands._libraries import import_clients
 from topologies.commands._output import make_console, print_json
 from topologies.errors import ExitCode, ToolkitError, UsageError
 from topologies.remedies import Remedy
@@ -54,6 +55,7 @@ def main(as_json: JsonOption = False) -> ExitCode:
 
     Exits with 10 when a deployed stack is degraded or down, and with 20 when the state of one is unknown.
     """
+    import_clients()
     stacks, unreadable = known_stacks()
     on_engine = stacks_on_chosen_engine()
     stacks += stacks_of_colleagues(on_engine, stacks)

@@ -118,6 +118,11 @@ class Commands(TyperGroup):
         super().__init__(**settings)
         self.commands = {name: TyperCommand(name, help=listed.summary) for name, listed in COMMANDS.items()}
 
+    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
+        for flag in self.get_params(ctx):
+            flag.default = False  # those for help and completion have None, which typer would import pydantic to check
+        return super().parse_args(ctx, args)
+
     def format_commands(self, _ctx: Any, formatter: Any) -> None:
         width = max(map(len, COMMANDS))
         for title, group in GROUPS.items():

@@ -22,14 +22,11 @@ import typer
 lazy from rich.progress import Progress, TextColumn, TimeElapsedColumn
 
 from topologies.commands._chosen_stack import YesOption
-from topologies.commands._command import JsonOption, new_app, project_of, stack_of, stack_option
+from topologies.commands._command import ChosenStack, JsonOption, new_app, project_of, stack_of, stack_option
 from topologies.commands._output import make_console, print_json
 from topologies.errors import CheckFailed, ToolkitError, Unreachable, UsageError
-from topologies.migration.source import Source, SourceAddress, find_source
 from topologies.migration.source_login import LOGIN_ADVICE, PASSWORD, SENTINEL_PASSWORD, SENTINEL_USER, LoginFiles, read_login
 from topologies.remedies import Remedy, guide
-from topologies.stack.inventory import Access
-from topologies.stack.stack import Stack
 from topologies.util.byte_sizes import format_bytes
 from topologies.util.plural import plural
 lazy from topologies.commands._compose_service import service_address
@@ -44,6 +41,7 @@ lazy from topologies.migration.module_obstacles import TargetModules
 lazy from topologies.migration.obstacles import foresee_detours, foresee_refusals
 lazy from topologies.migration.release import recorded_source
 lazy from topologies.migration.same_password import password_notes, with_same_password
+lazy from topologies.migration.source import Source, SourceAddress, find_source
 lazy from topologies.migration.source_facts import SourceFacts, read_facts
 lazy from topologies.migration.source_flows import Status, Watch, now_ms
 lazy from topologies.migration.source_server import Login, SourceLoginRefused
@@ -52,6 +50,8 @@ lazy from topologies.operations.saving import save_copied_keys
 lazy from topologies.provision.lifecycle.confirmation import confirm_replacing
 lazy from topologies.spec.engine_versions import release
 lazy from topologies.spec.fields.stack import Spec, TopologyName
+lazy from topologies.stack.inventory import Access
+lazy from topologies.stack.stack import Stack
 lazy from topologies.util.progress import Report
 
 STACK = "stack:"
@@ -64,7 +64,7 @@ app = new_app(help=__doc__)
 
 FROM_HELP = "A server of the source: redis://USER@HOST:PORT, or rediss:// for TLS; or stack:NAME, or compose:SERVICE."
 FromOption = Annotated[str, typer.Option("--from", metavar="URL", help=FROM_HELP)]
-ToOption = Annotated[Stack, stack_option("--stack", help_text="The stack that gets the data.")]
+ToOption = Annotated[ChosenStack, stack_option("--stack", help_text="The stack that gets the data.")]
 PasswordOption = Annotated[
     Path | None,
     typer.Option("--password-file", metavar="FILE", help=f"The password of the source; default: {PASSWORD}, or a prompt."),

@@ -8,10 +8,10 @@ Data volumes are never touched. A lock that is held by a running process is resp
 import typer
 
 from topologies.commands._command import NameOption, project_of
-from topologies.docker.state.state_guard import StateGuard
-from topologies.provision.lifecycle.find_deployment import deployment_of
-from topologies.provision.lifecycle.recovery import open_engines, recover, state_of
-from topologies.stack.lock import UPDATE
+lazy from topologies.docker.state.state_guard import StateGuard
+lazy from topologies.provision.lifecycle.find_deployment import deployment_of
+lazy from topologies.provision.lifecycle.recovery import open_engines, recover, state_of
+lazy from topologies.stack.lock import UPDATE
 
 
 def main(context: typer.Context, stack: NameOption = None) -> None:

@@ -3,13 +3,12 @@
 Exit code 0 when all is as declared, 10 when the stack is degraded or down, 20 when that is not known, 69 when no node answers.
 """
 
-import importlib
-import sys
 from typing import Annotated
 
 import typer
 
 from topologies.commands._command import JsonOption, StackOption
+from topologies.commands._libraries import import_clients
 from topologies.errors import ExitCode
 lazy from topologies.commands._status_run import show_status
 
@@ -22,16 +21,5 @@ def main(
 ) -> ExitCode:
     """Show role, shard, slots, lag, memory, keys, persistence and health of every node, and a verdict."""
     with stack.deriving_key():
-        _import_redis_without_telemetry()
+        import_clients()
     return show_status(stack, as_json, watch, interval)
-
-
-def _import_redis_without_telemetry() -> None:
-    """redis-py imports OpenTelemetry if it can, and Pulumi installs it. That takes a twentieth of this command's time."""
-    if "opentelemetry" in sys.modules:
-        return
-    sys.modules["opentelemetry"] = None  # type: ignore[assignment]
-    try:
-        importlib.import_module("redis")
-    finally:
-        del sys.modules["opentelemetry"]

@@ -5,19 +5,19 @@ from typing import Annotated
 
 import typer
 
-from topologies.commands._chosen_stack import chosen_deployment
 from topologies.commands._command import NameOption, new_app, project_of, project_options
 from topologies.commands._log import take_verbose
 from topologies.commands._spec_file import PASSES_OPTIONS_TO_PULUMI, overrides_of, refuse_secrets, spec_argument, stack_of_file
-from topologies.docker.engine.late_start import wait_for_engine_service
 from topologies.errors import UsageError
-from topologies.provision.lifecycle.bring_up import bring_up
-from topologies.provision.lifecycle.deployment import Deployment
-from topologies.provision.lifecycle.preview import preview
-from topologies.provision.lifecycle.spec_deployment import SpecDeployment
 from topologies.remedies import Blank, Remedy
-from topologies.stack.find_project import project_for_files
-from topologies.stack.stack_config import SPEC_KEY
+lazy from topologies.commands._chosen_stack import chosen_deployment
+lazy from topologies.docker.engine.late_start import wait_for_engine_service
+lazy from topologies.provision.lifecycle.bring_up import bring_up
+lazy from topologies.provision.lifecycle.deployment import Deployment
+lazy from topologies.provision.lifecycle.preview import preview
+lazy from topologies.provision.lifecycle.spec_deployment import SpecDeployment
+lazy from topologies.stack.find_project import project_for_files
+lazy from topologies.stack.stack_config import SPEC_KEY
 
 app = new_app()
 

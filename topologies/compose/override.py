@@ -4,6 +4,7 @@ import os
 import shlex
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
+from dataclasses import dataclass
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
@@ -18,6 +19,22 @@ from topologies.stack.inventory import Inventory
 
 SEPARATE_FILE = "compose.redis.yaml"
 """For a project that has an override of its own, or names its files."""
+
+
+@dataclass(frozen=True)
+class Change:
+    """The forwarder that replaces the service `name`, which listens on `port`, and the `file` that gets it."""
+
+    project: ComposeProject
+    file: Path
+    name: str
+    port: int
+    service: Mapping[str, Any]
+    inventory: Inventory
+
+    def save(self) -> None:
+        content = with_forwarder(self.file, self.name, self.service, self.inventory)
+        save_override(self.project, self.file, content)
 
 
 def override_path(project: ComposeProject) -> Path:

@@ -6,17 +6,17 @@ from functools import partial
 from typing import Any, get_args
 from urllib.parse import quote
 
-from topologies.plan.config_files import bus_parameters
-from topologies.plan.endpoints import planned_endpoints
-from topologies.plan.nodes import Plan, PlannedNode
-from topologies.plan.redis_conf_parameters import data_node_parameters, sentinel_parameters, tls_parameters
-from topologies.security.acl_rules import data_node_rules, sentinel_rules
-from topologies.spec.default_objectives import policy_of
-from topologies.spec.failover_time import FaultKind
-from topologies.spec.fields.stack import Spec
-from topologies.spec.user_names import APPLICATION_USER
-from topologies.stack.endpoint_entry import EndpointEntry, Purpose
-from topologies.stack.inventory import SCHEMA_VERSION, Inventory
+lazy from topologies.plan.config_files import bus_parameters
+lazy from topologies.plan.endpoints import planned_endpoints
+lazy from topologies.plan.nodes import Plan, PlannedNode
+lazy from topologies.plan.redis_conf_parameters import data_node_parameters, sentinel_parameters, tls_parameters
+lazy from topologies.security.acl_rules import data_node_rules, sentinel_rules
+lazy from topologies.spec.default_objectives import policy_of
+lazy from topologies.spec.failover_time import FaultKind
+lazy from topologies.spec.fields.stack import Spec
+lazy from topologies.spec.user_names import APPLICATION_USER
+lazy from topologies.stack.endpoint_entry import EndpointEntry, Purpose
+lazy from topologies.stack.inventory import SCHEMA_VERSION, Inventory
 
 CONNECT_SECONDS = 1
 """In one data centre a connection takes milliseconds. Only an address where nothing runs needs the limit."""

@@ -5,6 +5,8 @@ and returns failures as values. Call `ensure_ours` before writing: another serve
 address that was used before.
 """
 
+__lazy_modules__ = ["redis", "topologies.servers.connect", "topologies.servers.tls_handshake"]
+
 import re
 from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor, wait

@@ -3,6 +3,8 @@
 It never repeats a command, and all its errors are ToolkitErrors. Subclasses choose the login, and explain failures.
 """
 
+__lazy_modules__ = ["redis", "redis.exceptions"]
+
 import re
 import threading
 from collections.abc import Iterator, Sequence

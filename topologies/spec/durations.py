@@ -2,9 +2,6 @@
 
 import re
 from fractions import Fraction
-from typing import Annotated
-
-from pydantic import Field
 
 _SHORT_UNITS = {"d": 86400, "h": 3600, "m": 60, "s": 1}
 _UNITS = {
@@ -23,9 +20,6 @@ _UNITS = {
 _PART = r"([0-9]{1,9}(?:\.[0-9]{1,9})?)\s*([a-zA-Z]+)\s*"
 DURATION_PATTERN = f"^(?:{_PART})+$"
 SHORT_PATTERN = r"^([0-9]{1,6})([smhd])$"
-
-Duration = Annotated[str, Field(pattern=SHORT_PATTERN)]
-"""A duration as it is stored: one number and one unit."""
 
 
 def parse_duration(text: str) -> Fraction | None:

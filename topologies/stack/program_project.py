@@ -11,8 +11,6 @@ from typing import Any
 
 from topologies.errors import InvalidInput, ToolkitError, Unreachable, UsageError
 from topologies.paths import state_folder
-from topologies.spec.fields.stack import Spec
-from topologies.spec.load import spec_from_data
 from topologies.spec.stack_name import STACK_NAME
 from topologies.stack.lock import Locks
 from topologies.stack.program_state import choose, read_outputs, stacks_in_state
@@ -22,6 +20,8 @@ from topologies.stack.pulumi_cli.workspace import Workspace
 from topologies.stack.spec_project import FOLDER_VARIABLE
 from topologies.stack.stack import Changes, DeployedAccess, Project, Stack
 from topologies.stack.stack_config import PROJECT
+lazy from topologies.spec.fields.stack import Spec
+lazy from topologies.spec.load import spec_from_data
 
 PULUMI_STACK_VARIABLE = "REDIS_TOPOLOGIES_PULUMI_STACK"
 OUTPUTS_VARIABLE = "REDIS_TOPOLOGIES_OUTPUTS"

@@ -11,13 +11,7 @@ from typing import Any
 from topologies.errors import InvalidInput, UsageError
 from topologies.paths import state_folder
 from topologies.remedies import Blank, Message, Remedy, advised
-from topologies.security.rotation_phases import ROTATION_PREFIX, Rotations, config_key, parse
-from topologies.spec.fields.stack import Spec
-from topologies.spec.load import load_spec
 from topologies.spec.stack_name import STACK_NAME
-from topologies.stack import deployed_settings
-from topologies.stack.deployed_settings import Deployed
-from topologies.stack.deployed_spec import PENDING, deployed_spec, describe_edits, edited_fields
 from topologies.stack.intended_stack import doubt_about, note_about
 from topologies.stack.kept import read_record
 from topologies.stack.ownership import write_once
@@ -32,6 +26,12 @@ from topologies.stack.stack import Changes, Project, Stack
 from topologies.stack.stack_config import GENERATED, OWNER_KEY, PROJECT, SPEC_KEY, SPECS, StackConfig, configured_stacks
 from topologies.stack.state_resources import own_resources
 from topologies.util.drafts import write_whole
+lazy from topologies.security.rotation_phases import ROTATION_PREFIX, Rotations, config_key, parse
+lazy from topologies.spec.fields.stack import Spec
+lazy from topologies.spec.load import load_spec
+lazy from topologies.stack import deployed_settings
+lazy from topologies.stack.deployed_settings import Deployed
+lazy from topologies.stack.deployed_spec import PENDING, deployed_spec, describe_edits, edited_fields
 
 FOLDER_VARIABLE = "REDIS_TOPOLOGIES_PROJECT"
 PREVIEW_VARIABLE = "REDIS_TOPOLOGIES_PREVIEW_CONFIG"

@@ -13,15 +13,15 @@ from pydantic import ConfigDict, Field
 
 from topologies.errors import Unreachable, UsageError
 from topologies.remedies import Remedy
-from topologies.security.rotation_phases import Rotations, config_key, parse
-from topologies.spec.fields.stack import Spec
 from topologies.stack.inventory import Access, parse_access
 from topologies.stack.lock import Locks
 from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.stack.pulumi_cli.workspace import Workspace
 from topologies.stack.stack_config import PROJECT
 from topologies.stack.state_resources import SPREADER, resources_in
+lazy from topologies.security.rotation_phases import Rotations, config_key, parse
 lazy from topologies.servers.announcements import announced_operation
+lazy from topologies.spec.fields.stack import Spec
 
 Changes = Mapping[str, str | None]
 """Overrides of a spec by the paths of their fields, as YAML. None removes an override."""

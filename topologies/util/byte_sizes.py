@@ -2,9 +2,6 @@
 
 import re
 from decimal import Decimal
-from typing import Annotated
-
-from pydantic import BeforeValidator, Field
 
 KIB, MIB, GIB = 1024, 1024**2, 1024**3
 MAX_BYTES = 1024**5
@@ -44,10 +41,3 @@ def write_bytes(size: int) -> str:
         if size and size % factor == 0:
             return f"{size // factor}{unit}"
     return str(size)
-
-
-Bytes = Annotated[
-    int,
-    BeforeValidator(parse_bytes, json_schema_input_type=int | Annotated[str, Field(pattern=SIZE_PATTERN)]),
-    Field(ge=0, le=MAX_BYTES),
-]

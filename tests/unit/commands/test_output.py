@@ -96,7 +96,7 @@ def test_the_name_of_a_backup_can_be_copied_from_a_terminal_of_80_columns(monkey
     at = "2026-12-27T05:30:32+00:00"
     row = BackupSummary("20261227T053032.788Z", "complete", at, at, None, None, 3, 300_005, 10**8, 0.23, False, "redis 8.0.2")
     monkeypatch.setenv("COLUMNS", "80")
-    for name, result in {"stack_of": "shop", "backups_of": None, "run_job": [row]}.items():
+    for name, result in {"stack_of": "shop", "backups_of": None, "_with_rehearsals": ([row], [])}.items():
         monkeypatch.setattr(backup, name, lambda *_, result=result: result)
     backup.list_command(None)
     assert {row.id, "complete", "300,005"} <= set(capsys.readouterr().out.split())

@@ -1,5 +1,7 @@
 """Which backups a repository holds, according to the tags of its entries. Pure."""
 
+__lazy_modules__ = ["topologies.backup.repository.manifest", "topologies.backup.repository.restic"]
+
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, replace
 from datetime import datetime

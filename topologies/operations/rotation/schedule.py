@@ -10,7 +10,8 @@ lazy from topologies.security.ca_folder import load_certificates
 lazy from topologies.security.certificate_authority import issue_time
 lazy from topologies.security.certificate_lifetimes import renewal_time
 lazy from topologies.security.rotation_phases import Rotations
-lazy from topologies.spec.durations import Duration, seconds_of
+lazy from topologies.spec.durations import seconds_of
+lazy from topologies.spec.fields.rotation import Duration
 lazy from topologies.stack.inventory import Inventory, Login
 
 What = Literal["passwords", "certificates", "ca"]

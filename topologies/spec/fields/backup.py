@@ -11,8 +11,9 @@ from cronsim import CronSim, CronSimError
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field, field_validator
 
 from topologies.remedies import Remedy
+from topologies.spec.fields.sizes import Bytes
 from topologies.spec.time_zones import time_zone
-from topologies.util.byte_sizes import MIB, Bytes
+from topologies.util.byte_sizes import MIB
 from topologies.util.user_files import read_pem
 
 VOLUME = "volume"

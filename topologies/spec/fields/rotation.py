@@ -1,8 +1,13 @@
 """The `rotation:` section of a spec: how old passwords and certificates may get before `rotate --if-due` replaces them."""
 
+from typing import Annotated
+
 from pydantic import BaseModel, ConfigDict, Field
 
-from topologies.spec.durations import Duration
+from topologies.spec.durations import SHORT_PATTERN
+
+Duration = Annotated[str, Field(pattern=SHORT_PATTERN)]
+"""A duration as it is stored: one number and one unit."""
 
 
 class RotationSettings(BaseModel):

@@ -17,11 +17,12 @@ from topologies.spec.fields.healing import HealingSettings
 from topologies.spec.fields.monitoring import MonitoringSettings
 from topologies.spec.fields.passwords import PasswordSource
 from topologies.spec.fields.rotation import RotationSettings
+from topologies.spec.fields.sizes import Bytes
 from topologies.spec.fields.standby import StandbyOf
 from topologies.spec.fields.tls import Tls, TlsSettings, handshake_seconds
 from topologies.spec.objectives import Objectives
 from topologies.spec.stack_name import STACK_NAME
-from topologies.util.byte_sizes import MIB, Bytes
+from topologies.util.byte_sizes import MIB
 
 TopologyName = Literal["standalone", "replication", "sentinel", "cluster"]
 Eviction = Literal[
