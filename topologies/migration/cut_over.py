@@ -146,7 +146,7 @@ def cut_over(
                 write_record(stack, record)
 
             result = _switch(flows, record.source, writes, Turn(prepare, undo), say)
-            writes.keep_refusing(say)
+            writes.keep_refusing(stack, say)
             for replica in () if are_stopped else writes.left_out(record.source):
                 say(f"the source's replica {replica} was not reached from here: it accepts writes if it is ever promoted")
         open_stack(access, record)

@@ -16,7 +16,7 @@ from topologies.migration.source import Source
 from topologies.migration.source_server import Login, SourceConnection
 from topologies.servers.replies import items, keys_by_database, text
 from topologies.servers.server_connection import Refused
-from topologies.servers.write_ban import save_write_ban
+from topologies.servers.write_ban import forget_write_ban, save_write_ban
 from topologies.spec.modules.known import UNFLAGGED_WRITES, Uncategorised, module_versions
 from topologies.util.progress import Report
 
@@ -170,11 +170,11 @@ class SourceWrites:
         if not self.are_stopped:
             list(self._pool.map(lambda name: self._deny(name, self._denials(name)), self._connections))
 
-    def keep_refusing(self, report: Report) -> None:
+    def keep_refusing(self, target: str, report: Report) -> None:
         """Let the nodes of a stack refuse writes after a restart too. Raises nothing: the writes have moved already."""
         for name, server in self._connections.items() if self._is_stack and not self.are_stopped else ():
             try:
-                save_write_ban(server.ask, self._denials(name))
+                save_write_ban(server.ask, target, self._denials(name))
             except ToolkitError as error:
                 report(f"{name} accepts writes again if it restarts: {error!s}")
 
@@ -204,7 +204,7 @@ class SourceWrites:
         def change(name: str) -> None:
             server = self._connections[name]
             if self._is_stack:
-                save_write_ban(server.ask, ())
+                forget_write_ban(server.ask)
             present = {text(line).split()[1] for line in items(server.ask("ACL", "LIST"))}
             lines = latest_lines(users.get(name, ()))
             changes = [("ACL", "SETUSER", user, *with_commands(line)) for user, line in lines.items() if user in present]

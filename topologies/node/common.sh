@@ -225,8 +225,10 @@ certificate_lines() {
     fi
 }
 
-# The ACL rules, with commas between them, by which a migration has banned writes here (topologies/servers/write_ban.py).
+# "TARGET:RULE,RULE…" if a migration has banned writes here (topologies/servers/write_ban.py).
 saved_write_ban() { sed -n 's/^proc-title-template .* write-ban:\([^ "]*\).*/\1/p' "$DATA/server.conf" 2>/dev/null | tail -n 1; }
+
+write_ban_rules() { saved_write_ban | cut -d : -f 2- | tr ',' ' '; }
 
 # The process title: the stack and node, whether it is closed for a restore (topologies/servers/closed_for_restore.py),
 # which hosts the stack has (forgotten.sh), which replication history its files hold completely (start_offset.sh),

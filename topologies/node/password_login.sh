@@ -30,7 +30,7 @@ await_loaded_data() {
 set_default_user() (
     set -f # the rules hold asterisks
     # shellcheck disable=SC2046 # one argument for each rule; they hold hashes, no passwords
-    [ "$(me ACL SETUSER default $(default_rules) $(saved_write_ban | tr ',' ' '))" = OK ]
+    [ "$(me ACL SETUSER default $(default_rules) $(write_ban_rules))" = OK ]
 )
 
 is_default_off() { me ACL LIST | grep -q '^user default off'; }

@@ -207,7 +207,7 @@ write_closed_users() {
 # `default` replays the append-only file, and gets the ban afterwards (password_login.sh).
 with_write_ban() {
     local file="$1" rules users
-    rules=$(saved_write_ban | tr ',' ' ')
+    rules=$(write_ban_rules)
     if [ -z "$rules" ]; then
         echo "$file"
         return

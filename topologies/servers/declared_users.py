@@ -19,7 +19,7 @@ from topologies.servers.closed_for_restore import closed_for, users_while_closed
 from topologies.servers.node_connections import Command, Link, title_of
 from topologies.servers.replies import Reply, info_fields, items, text
 from topologies.servers.server_connection import Refused, Server
-from topologies.servers.write_ban import save_write_ban, ways_out_of_ban
+from topologies.servers.write_ban import forget_write_ban, ways_out_of_ban
 from topologies.spec.acl_syntax import Categories, with_named_channels
 from topologies.spec.user_names import APPLICATION_USER, DEFAULT_USER, SERVICE_USERS
 from topologies.stack.consent import has_consent
@@ -79,8 +79,8 @@ def _lift_write_ban(link: Link, stack: str) -> None:
     """Raises CheckFailed without consent, because the other stack would never get what applications write here."""
     if not has_consent(stack):
         reason = f"users may not write to {link.node.name}, as after a migration from this stack to another one"
-        raise CheckFailed(reason, *ways_out_of_ban(stack))
-    save_write_ban(link.ask, ())
+        raise CheckFailed(reason, *ways_out_of_ban(stack, [title_of(link)]))
+    forget_write_ban(link.ask)
 
 
 def user_changes(link: Link, access: Access, wanted: Mapping[str, User]) -> tuple[dict[str, str], list[Command]]:

@@ -41,6 +41,7 @@ def test_neither_a_restart_nor_up_reopens_the_source(make):
         for _ in range(2):
             restart(old)
             assert not takes_writes(old)
+        old.script("status").failed().says(f"migrate back --stack {new.name}")
         refusal = old.script("up").failed().says("as after a migration from this stack")
         assert not takes_writes(old)
         follow(Remedy.UP_WITH_LOSS, refusal, old.env).ok()

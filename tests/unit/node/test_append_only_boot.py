@@ -67,7 +67,7 @@ scripts=${1%/*}
 primary_elsewhere() { echo $ELSEWHERE; }
 withholding_lines() { :; }
 yield_to_newer_copy() { touch "$DATA/waited"; }
-saved_write_ban() { :; }; users_at_start() { echo "$shared/$1"; }
+write_ban_rules() { :; }; users_at_start() { echo "$shared/$1"; }
 yield_to_sentinels() { :; }
 own_lines() { :; }
 settle_role; cp "$DATA/server.conf" "$DATA/first"; [ ! -e "$DATA/waited" ] || touch "$DATA/waited-first"

@@ -207,7 +207,7 @@ me() {
 }
 allow_promotion_when_synced
 """
-STUBS = "yield_to_newer_copy() { :; }; withholding_lines() { :; }; saved_write_ban() { :; }; users_at_start() { echo $1; }; "
+STUBS = "yield_to_newer_copy() { :; }; withholding_lines() { :; }; write_ban_rules() { :; }; users_at_start() { echo $1; }; "
 STUBS += 'in_present_subnet() { cat "$1"; }; say() { :; }; own_lines() { :; }; replace() { printf \'%s\\n\' "$2" > "$1"; }'
 LINK = f"role:slave master_host:{OTHER} master_link_status"
 NEVER, LOST = (f"{LINK}:down master_link_down_since_seconds:{seconds}" for seconds in (-1, 0))

@@ -311,7 +311,8 @@ def _write_ban(facts: Facts, _problems: Sequence[Problem]) -> Found:
     """`migrate cut-over` bans writes on its source. Lifting that ban while the target serves would cause a split brain."""
     if nodes := _read_only_nodes(facts):
         text = f"users may not write to {', '.join(nodes)}, as after a migration from this stack to another one"
-        yield PlainProblem(ProblemKind.SERVER_DRIFT, nodes, text), ways_out_of_ban(facts.stack)
+        titles = [node.title for node in facts.observation.nodes]
+        yield PlainProblem(ProblemKind.SERVER_DRIFT, nodes, text), ways_out_of_ban(facts.stack, titles)
 
 
 def _drift(facts: Facts, _problems: Sequence[Problem]) -> Found:
