@@ -61,6 +61,7 @@ nav:
       - Recipes and workloads: guide/applications.md
   - Operate it:
       - When something is wrong: guide/trouble.md
+      - Find out what happened: guide/events.md
       - When a host is lost: guide/lost-host.md
       - Known bugs: known-bugs.md
       - Monitoring: guide/monitoring.md
@@ -114,3 +115,4 @@ nav:
           - decisions/moving-slots.md
           - decisions/backups.md
           - decisions/drills.md
+          - decisions/events.md

@@ -27,6 +27,7 @@ lazy from topologies.docker.engine.agent_engine import agent_elsewhere
 lazy from topologies.docker.state.state_guard import StateGuard, answering_engines
 lazy from topologies.docker.volumes.copy_to_volume import copy_to_volume
 lazy from topologies.docker.volumes.left_volumes import mark_left_volumes
+lazy from topologies.events.command_notes import note_plain_destroy, note_plain_update
 lazy from topologies.health.gather import describe_drift, needs_convergence
 lazy from topologies.health.observing.observation import observe_stack
 lazy from topologies.monitoring.shared_container import is_watched, join, leave
@@ -248,6 +249,7 @@ class ConvergenceProvider(_Provider):
 
     def delete(self, _id: str, _props: dict[str, Any]) -> None:
         home, inventory = _home(_props.get("pulumi_stack")), Inventory.model_validate(_props["inventory"])
+        note_plain_destroy(inventory)
         if home.name and home.is_callable:  # else the next `up` warns of its new passwords
             guard = StateGuard(home, inventory.stack, inventory.owner, answering_engines(inventory.declared.hosts))
             guard.require_current()
@@ -497,5 +499,6 @@ def _converged(olds: dict[str, Any], news: dict[str, Any]) -> dict[str, Any]:
         kept["has_revocations"] = _has_old_passwords(news)
     for line in address_changes(Inventory.model_validate(olds["inventory"]), access.inventory) if olds else ():
         report(f"warning: {line}")
+    note_plain_update(Inventory.model_validate(olds["inventory"]) if olds else None, access.inventory)
     versions = sorted({node.info.version for node in result.observation.nodes if node.info})
     return {**news, **kept, "version": " ".join(versions)}

@@ -20,13 +20,15 @@ import typer
 
 from topologies import remedies
 from topologies.commands._help import hide_types
-from topologies.commands._log import add_verbose_option, log_file, masked, set_verbose, start_log
+from topologies.commands._log import add_verbose_option, log_file, set_verbose, start_log
+from topologies.commands._noting import note_end, note_if_without_lock, noting_locks, remember_contexts
 from topologies.commands._output import make_console, replace_closed_streams, tolerate_any_locale
 from topologies.commands._signals import end_at_once_on_signals, interruptible
 from topologies.errors import ExitCode, ToolkitError
 from topologies.paths import state_folder
 from topologies.remedies import Advice, Message, as_message
 from topologies.stack.program_state import SAVE
+from topologies.util.secret_text import masked
 lazy from topologies.commands._chosen_stack import chosen_stack
 lazy from topologies.docker.engine.docker_context import use_docker_context
 lazy from topologies.stack.find_project import ProjectOptions, find_project
@@ -54,7 +56,9 @@ def stack_of(context: typer.Context, name: str | None) -> ChosenStack:
     """Resolve --stack, given before or after the subcommand. Raises UsageError if it is omitted and there are several."""
     name = context.obj if name is None else name
     _named_stacks.append(name)
-    return chosen_stack(project_of(context, name), name)
+    stack = chosen_stack(project_of(context, name), name)
+    note_if_without_lock(stack, context)
+    return stack
 
 
 def stack_option(*names: str, help_text: str) -> Any:
@@ -133,7 +137,9 @@ def run(command: Callable[..., Any] | typer.Typer) -> NoReturn:
     tolerate_any_locale()
     start_log(state_folder() / "log" / "redis-topologies.log", sys.argv[1:])
     use_docker_context()
-    code = exit_code(command, sys.argv[1:], Path(sys.argv[0]).name, interruptible)
+    with noting_locks():
+        code = exit_code(command, sys.argv[1:], Path(sys.argv[0]).name, interruptible)
+        note_end(code)
     log.info("exit code %d", code)
     gc.freeze()  # skip garbage collection at exit, which takes a quarter as long as the imports
     raise SystemExit(code)
@@ -188,6 +194,7 @@ def as_command(command: Callable[..., Any] | typer.Typer) -> Any:
     _add_project_options(found)
     add_verbose_option(found)
     hide_types(found)
+    remember_contexts(found)
     for inner in getattr(found, "commands", {}).values():  # typer would cut the first sentence off at the end of the line
         inner.short_help = inner.get_short_help_str(limit=sys.maxsize)
     return found

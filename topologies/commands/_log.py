@@ -6,7 +6,6 @@ Modules write to `logging.getLogger(__name__)` and pass no secret. Masking is th
 import copy
 import logging
 import os
-import re
 import sys
 from collections.abc import Sequence
 from functools import cache
@@ -19,35 +18,17 @@ import typer
 
 from topologies import __version__
 from topologies.commands._escapes import printable
+from topologies.util.secret_text import masked
 
 FILE_BYTES = 2 * 1024**2
 OLD_FILES = 2
 VERBOSE = ("-v", "--verbose")
 PULUMI_OUTPUT = "--verbose=0"
 """Pulumi's default. Like every option of its display, it brings Pulumi's own output in place of our progress."""
-MASK = "***"
-_SECRETS = re.compile(
-    r"""
-      (?<=://) [^\s/]* (?=@)                                                 # the login in a URL
-    | (?<!sha256:) (?<![0-9a-f]) [0-9a-f]{64} (?![0-9a-f])                   # passwords that the toolkit generates
-    | -----BEGIN\ [A-Z ]*PRIVATE\ KEY----- .*? (?: -----END\ [A-Z ]*----- | \Z )
-    """,
-    re.VERBOSE | re.DOTALL,
-)
-_ASSIGNED_SECRET = re.compile(r"""(?i)((?:password|passphrase|secret|token)\w*(?:=|["']: ?))(?:"[^"]*"|'[^']*'|[^\s,&)]+)""")
-_SECRET_VARIABLE = re.compile(r"(PASSWORD|PASSPHRASE|SECRET|TOKEN|_KEY|_AUTH)$")
 
 _package = logging.getLogger("topologies")
 _package.addHandler(logging.NullHandler())
 log = logging.getLogger(__name__)
-
-
-def masked(text: str) -> str:
-    """The text without what looks like a secret, and without the secrets of this process's environment."""
-    for name, value in os.environ.items():
-        if len(value) > len(MASK) and _SECRET_VARIABLE.search(name):
-            text = text.replace(value, MASK)
-    return _ASSIGNED_SECRET.sub(rf"\1{MASK}", _SECRETS.sub(MASK, text))
 
 
 class _Formatter(logging.Formatter):

@@ -1,6 +1,7 @@
 """Examines a stack for `status`, once or until Ctrl-C, and collects the hints that need its project."""
 
 import json
+import shlex
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -11,6 +12,8 @@ from datetime import UTC, datetime
 lazy from docker.errors import APIError
 lazy from rich.live import Live
 
+from topologies import PROGRAM
+from topologies.commands._command import locating_options
 from topologies.commands._log import is_verbose
 from topologies.commands._output import make_console, print_json
 from topologies.errors import ExitCode, Unreachable
@@ -20,6 +23,7 @@ lazy from topologies.commands._status import data, exit_code_of, view
 lazy from topologies.docker.engine.docker_client import docker_client
 lazy from topologies.docker.engine.kernel_settings import host_hints
 lazy from topologies.docker.state.state_guard import require_current_state
+lazy from topologies.events.incidents import describe_incidents, recent_incidents
 lazy from topologies.health.diagnosing.diagnosis import diagnose
 lazy from topologies.health.observing.facts import Facts
 lazy from topologies.health.observing.observation import observe_fleet
@@ -37,7 +41,7 @@ lazy from topologies.stack.stack import Stack
 def show_status(stack: Stack, as_json: bool, watch: bool, interval: float) -> ExitCode:
     access = stack.access()
     inventory = access.inventory
-    with Fleet(access) as fleet, ThreadPoolExecutor(4) as pool:
+    with Fleet(access) as fleet, ThreadPoolExecutor(5) as pool:
         observation = observe_fleet(fleet, inventory)
         # The kernel's settings do not change, so they are shown only on request, or when a node cannot persist its data.
         is_failing = any(node.info and not node.info.persistence.is_ok for node in observation.nodes)
@@ -45,6 +49,7 @@ def show_status(stack: Stack, as_json: bool, watch: bool, interval: float) -> Ex
         of_hosts = pool.submit(host_hints, inventory, running)
         returned = pool.submit(_returned_hosts, stack, inventory)
         exposure = pool.submit(_exposure, inventory)
+        incidents = pool.submit(recent_incidents, inventory, [node.name for node in observation.answering])
         gathering = pool.submit(gather_all_facts, fleet, access, observation)
         # These two need only CPU time, so they fill the wait for Docker.
         edits = stack.edit_notes()
@@ -54,6 +59,8 @@ def show_status(stack: Stack, as_json: bool, watch: bool, interval: float) -> Ex
         if judged.causes:
             require_current_state(stack)  # an older state would be the real cause
         hints = of_hosts.result() + edits + _hints(stack, fleet, inventory)
+        events_command = shlex.join((PROGRAM, "events", "--stack", inventory.stack, *locating_options()))
+        hints += describe_incidents(incidents.result(), events_command)
         if watch:
             _watch(fleet, access, hints, as_json, interval)
     if as_json:

@@ -15,6 +15,7 @@ from typer.core import TyperCommand
 
 from topologies.commands._client_arguments import KEY_LISTINGS, ClientArguments, uses_input
 from topologies.commands._command import HELP_OPTIONS, StackOption, new_app
+from topologies.commands._noting import note_client
 from topologies.commands._output import make_console
 from topologies.errors import CheckFailed, ToolkitError, Unreachable, UsageError
 from topologies.remedies import Remedy
@@ -31,6 +32,7 @@ lazy from topologies.servers.quick_look import only_primary, working_first_node
 lazy from topologies.servers.replies import text
 lazy from topologies.spec.host_names import LOCAL_HOST
 lazy from topologies.stack.inventory import Access, NodeEntry
+lazy from topologies.stack.stack import Stack
 
 PASSWORD_VARIABLES = ("REDISCLI_AUTH", "VALKEYCLI_AUTH")
 """The clients read the password from these variables, so it is not in their arguments."""
@@ -152,7 +154,7 @@ def main(
     """Open redis-cli or valkey-cli, logged in; with arguments, run one command."""
     command = list(arguments or [])
     if backup is None and at is None and owner is None:
-        _open_node(stack.access(), command, node, user, host)
+        _open_node(stack, command, node, user, host)
     if node is not None or user != ADMIN:
         raise UsageError("--backup and --at read a temporary server with one user; leave --node and --user out")
     if ClientArguments.of(command).snapshot_targets:
@@ -164,7 +166,8 @@ def main(
         return _run_client(server, command, own_client)
 
 
-def _open_node(access: Access, command: list[str], node: str | None, user: str, host: bool) -> NoReturn:
+def _open_node(stack: Stack, command: list[str], node: str | None, user: str, host: bool) -> NoReturn:
+    access = stack.access()
     given = ClientArguments.of(command)
     reads_one_shard = node is None and len(access.inventory.shards) > 1
     require_whole_snapshot(access.inventory.stack, given, is_own_client=host, reads_one_shard=reads_one_shard)
@@ -177,6 +180,7 @@ def _open_node(access: Access, command: list[str], node: str | None, user: str, 
     if reads_one_shard and not KEY_LISTINGS.isdisjoint(given.options):
         print(f"note: these are only the keys of {entry.name}; --node reads another shard", file=sys.stderr)
     environment = _with_password(access.credentials.password(user))
+    note_client(stack, given.command)
     if host:
         _replace_process(
             [_own_client(), *client_options(access, entry, user, endpoint(entry), readable_ca(access)), *command], environment

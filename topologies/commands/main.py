@@ -50,7 +50,11 @@ GROUPS = {
         "status": Listed(
             "Show every node, what is wrong, and what helps.", ("--stack cluster", "--stack cache --project ~/shop")
         ),
-        "logs": Listed("Show the logs of the nodes.", ("--stack cluster", "node-1-1 --stack cluster --follow")),
+        "events": Listed(
+            "Show what has happened, and who has changed what.",
+            ("--stack cluster", "--stack cluster --since 02:00 --until 02:30"),
+        ),
+        "logs": Listed("Show the logs of the containers.", ("--stack cluster --since 10m", "node-1-1 --stack cluster --follow")),
         "console": Listed("Print the address of the live page.", ("--json",)),
         "alerts": Listed(
             "List, test and silence the alerts of a stack.", ("list --stack cluster", "test --stack cluster", "silence 2h")

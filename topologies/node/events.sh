@@ -37,7 +37,11 @@ last_sign_of_life() {
 }
 
 note_kill() {
-    note_event runs "$(event_time)" killed "seen_at=$(last_sign_of_life)"
+    local is_restore=''
+    if is_being_restored; then # A restore kills the nodes, so that they save nothing over its files.
+        is_restore=yes
+    fi
+    note_event runs "$(event_time)" killed "seen_at=$(last_sign_of_life)" "is_restore=$is_restore"
     rm -f "$OPEN_RUN"
     mark_incident
 }

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 
 from topologies.errors import Busy
 from topologies.paths import state_folder
+from topologies.stack.lock_watchers import watchers
 from topologies.stack.pulumi_cli.backend import pulumi_home
 from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.util.file_locks import try_lock
@@ -55,9 +56,6 @@ ANNOUNCED = (UPDATE, RESTORE, MIGRATION, RESHARD, REPAIR, SWITCHOVER)
 OWN_DRILL = "REDIS_TOPOLOGIES_OWN_DRILL"
 """Environment variable: the stack whose drill this process is a part of. A drill runs updates and restores itself."""
 LOCKS = "redis-topologies-locks"
-
-watchers: "list[Callable[[Stack, str], None]]" = []
-"""Each is called with the stack and the task whenever this process has taken a lock, and so is about to work on that stack."""
 
 
 class Locks:

@@ -14,6 +14,7 @@ RUNNING=running LAST_OFFSET=last-offset HISTORIES=histories PINNED=pinned MANIFE
 . "$0/events.sh"
 now_ms() { echo $(($(date +%s) * 1000)); }
 ask() { cat answer 2>/dev/null; }; sleep() { :; }; field() { echo former-history; }; run_job() { "$@"; }
+is_being_restored() { [ -e fenced ]; }
 """
 
 
@@ -44,6 +45,10 @@ def test_only_a_run_without_an_end_counts_as_killed(run, tmp_path):
 @pytest.mark.parametrize(("files", "kind"), [("running pinned/note", "killed"), ("pinned/note", "stopped")])
 def test_the_end_of_a_run_of_an_earlier_release_is_read_from_its_files(run, files, kind):
     assert [record.kind for record in run(f"mkdir events pinned; touch {files}; note_missed_end; note_missed_end")] == [kind]
+
+
+def test_a_node_knows_that_a_restore_has_killed_it(run):
+    assert run("note_start; touch fenced; note_missed_end")[-1].text("is_restore") == "yes"
 
 
 def test_a_crash_loop_pushes_out_no_earlier_run(run, tmp_path):

@@ -16,6 +16,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from topologies.backup.agent import metrics
+from topologies.backup.agent.event_notes import note_step
 from topologies.backup.agent.tasks import AgentState, Step, Task
 from topologies.backup.job.job_context import JobContext
 from topologies.backup.job.main import do_create
@@ -76,12 +77,15 @@ def work(job: JobContext, clock: Clock = now) -> None:
             state = state.with_task(step, task.postponed(clock()))
         except ToolkitError as error:
             _log(f"{step} failed: {error!s}")
+            note_step(job.home.folder, step, error=str(error))
             state = state.with_task(step, task.failed(str(error), clock()))
         _save(job, state)
 
 
 def _create(job: JobContext, state: AgentState) -> AgentState:
-    _log(f"created backup {do_create(job, Create()).id}")
+    made = do_create(job, Create())
+    _log(f"created backup {made.id}")
+    note_step(job.home.folder, "create", made.id)
     return state.without("create").with_task("verify", Task()).with_task("prune", Task())
 
 
@@ -92,7 +96,9 @@ def _verify(job: JobContext, state: AgentState) -> AgentState:
         done = verification.verify(job, Verify(made["id"] if made else LATEST))
     except CheckFailed as error:
         _log(str(error))
+        note_step(job.home.folder, "verify", made["id"] if made else "", str(error))
         return state.without("verify", "prune")
+    note_step(job.home.folder, "verify", done.id)
     return replace(state.without("verify"), just_verified=done.id)
 
 
