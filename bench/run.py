@@ -38,6 +38,7 @@ from bench import (
     restore_on_hosts,
     rolling_change,
     sandboxes,
+    some_keys,
     ssh,
     status,
     throughput,
@@ -73,6 +74,7 @@ COMPARISONS: dict[str, Callable[[int], list[Comparison]]] = {
 WITH_DATA: dict[str, Callable[[int, float], list[Comparison]]] = {
     "backup": backups.compare_backup,
     "restore": backups.compare_restore,
+    "merge": some_keys.compare,
     "restore-hosts": restore_on_hosts.compare,
     "reshard": resharding.compare,
     "migrate": migrating.compare,
