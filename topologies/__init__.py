@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from topologies.backup.export import BackupExport, ExportedFile
     from topologies.backup.rehearsal_result import Rehearsal
+    from topologies.backup.restore.report import RestoreReport
     from topologies.drills.external.external_redis import ExternalRedis
     from topologies.errors import Busy, CheckFailed, ExitCode, InvalidInput, ToolkitError, Undetermined, Unreachable, UsageError
     from topologies.provision.component import Cluster, Replication, Sentinel, Standalone
@@ -36,6 +37,7 @@ __all__ = [
     "MappedCluster",
     "Rehearsal",
     "Replication",
+    "RestoreReport",
     "ScriptedDrill",
     "Sentinel",
     "Standalone",
@@ -53,6 +55,7 @@ _MODULES = {
     **dict.fromkeys(("DeployedStack", "DrillReport", "ScriptedDrill", "open_redis", "open_stack"), "topologies.scripting"),
     **dict.fromkeys(("BackupExport", "ExportedFile"), "topologies.backup.export"),
     "Rehearsal": "topologies.backup.rehearsal_result",
+    "RestoreReport": "topologies.backup.restore.report",
     "ExternalRedis": "topologies.drills.external.external_redis",
     "MappedCluster": "topologies.servers.cluster_client",
 }

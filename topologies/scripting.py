@@ -4,7 +4,7 @@ import logging
 import os
 import secrets
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager
 from datetime import datetime
 from functools import partial
@@ -35,7 +35,12 @@ lazy from topologies.backup.job.run_job import JobContainer, run_job
 lazy from topologies.backup.reading_server import reading_server
 lazy from topologies.backup.rehearsal_result import Rehearsal, rehearsal_of
 lazy from topologies.backup.restore.rehearsal import RehearsalFailed, rehearse
+lazy from topologies.backup.restore.report import RestoreReport, restore_report
+lazy from topologies.backup.restore.request import RestoreRequest
+lazy from topologies.backup.restore.run_restore import run_restore
 lazy from topologies.backup.stack_backups import StackBackups
+lazy from topologies.backup.stored_data import second_of
+lazy from topologies.data.copy.key_filter import KeyFilter
 lazy from topologies.docker.engine.engine_affinity import on_its_engine
 lazy from topologies.drills import run_drills, runner
 lazy from topologies.drills.drill_file import drill_named
@@ -48,6 +53,7 @@ lazy from topologies.drills.user_command import UserCommand, connection_now
 lazy from topologies.drills.workloads.registry import choose_workloads
 lazy from topologies.migration.source import SourceAddress
 lazy from topologies.migration.source_login import SENTINEL_PASSWORD, SENTINEL_USER, LoginFiles, read_login
+lazy from topologies.provision.lifecycle.confirmation import require_meant
 
 __all__ = ["DeployedStack", "DrillReport", "ScriptedDrill", "open_redis", "open_stack"]
 
@@ -135,6 +141,51 @@ class DeployedStack(FaultMethods):
         if drill.traits.needs_pulumi:  # it may have updated the stack
             self._stack.home.forget()
         return report_of(journal, request.directory)
+
+    def restore(
+        self,
+        backup: str = "latest",
+        *,
+        at: str | int | datetime | None = None,
+        owner: str | None = None,
+        into: str | None = None,
+        shards: int | None = None,
+        match: str | bytes | Iterable[str | bytes] = (),
+        exclude: str | bytes | Iterable[str | bytes] = (),
+        merge: bool = False,
+        dry_run: bool = False,
+        accept_loss: bool = False,
+        rebuild: bool = False,
+        shard: int | None = None,
+        open_early: bool = False,
+        compare_digest: bool = False,
+        progress: Callable[[str], None] | None = None,
+    ) -> RestoreReport:
+        """Restore a backup of this stack, or some of its keys. The arguments are those of [`restore`](guide/restore.md).
+
+        It asks no question before it replaces data. A time without a zone is in UTC. `progress` gets a line for each step.
+        """
+        request = RestoreRequest(
+            backup=backup,
+            at=None if at is None else second_of(at),
+            owner=owner,
+            into=into,
+            shards=shards,
+            key_filter=KeyFilter.of(match, exclude),
+            merge=merge,
+            dry_run=dry_run,
+            accept_loss=accept_loss,
+            rebuild=rebuild,
+            shard=shard,
+            open_early=open_early,
+            compare_digest=compare_digest,
+        )
+        with termination_as_interrupt():
+            restored = run_restore(
+                self._stack, self._backups(), request, progress or log.info, confirm=lambda target, _: require_meant(target)
+            )
+        restored.require_proof()
+        return restore_report(restored)
 
     @contextmanager
     def read_backup(

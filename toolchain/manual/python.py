@@ -84,7 +84,7 @@ def page() -> str:
     return Template(TEMPLATE.read_text()).substitute(
         stacks="\n\n".join(map(section, ("open_stack", "DeployedStack", "MappedCluster"))),
         faults=f"{inspect.getdoc(FaultMethods)}\n\n" + "\n".join(members(shared_methods)),
-        backups="\n\n".join(map(section, ("BackupExport", "ExportedFile", "Rehearsal"))),
+        backups="\n\n".join(map(section, ("RestoreReport", "BackupExport", "ExportedFile", "Rehearsal"))),
         external="\n\n".join(map(section, ("open_redis", "ExternalRedis"))),
         results="\n\n".join(map(section, ("ScriptedDrill", "DrillReport"))),
         components="\n".join(item(name, PUBLIC[name].__doc__) for name in COMPONENTS),

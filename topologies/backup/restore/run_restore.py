@@ -29,11 +29,12 @@ from topologies.data.copy.side_by_side import ignore
 from topologies.data.copy.stream import CopyProgress
 from topologies.data.snapshot_merge import MergeResult, merge_snapshots
 from topologies.docker.state.state_guard import current_access
-from topologies.errors import CheckFailed, Undetermined, UsageError
+from topologies.errors import CheckFailed, InvalidInput, Undetermined, UsageError
 from topologies.health.diagnosing.preconditions import require_primaries
 from topologies.health.observing.observation import observe_stack
 from topologies.operations.converge.standby_links import await_standby_after_restore
 from topologies.operations.saving import save_copied_keys
+from topologies.remedies import Remedy
 from topologies.servers.closed_for_restore import CHOSEN, MOMENT, with_source
 from topologies.servers.replies import Slots
 from topologies.stack.inventory import Access
@@ -152,20 +153,28 @@ class _Run:
             if self.new_spec_file:
                 bring_up(self._target, self._empty_spec(data), self.new_spec_file)
                 self._say(f"stack {self._target} is up, and its spec is {self.new_spec_file}")
-            target = self._running_target()
-            if data.manifest:
-                require_restorable(data.manifest, target.inventory)
-            with copying() as (say, watch):
-                result = copy_into_closed_stack(
-                    target,
-                    data.contents,
-                    request.accept_loss,
-                    self._with_source(self._name_of_copy(data), request.owner),
-                    say=say,
-                    watch=watch,
-                    key_filter=request.key_filter,
-                    guard=lambda: self._guard(target),
-                )
+            try:
+                return self._copy(data, copying)
+            except (CheckFailed, InvalidInput) as error:
+                if self.new_spec_file:
+                    error.add(f". Stack {self._target} was created", Remedy.DELETE_DATA(self._target, when="to remove it"))
+                raise
+
+    def _copy(self, data: StoredData, copying: Copying) -> Restored:
+        request, target = self._request, self._running_target()
+        if data.manifest:
+            require_restorable(data.manifest, target.inventory)
+        with copying() as (say, watch):
+            result = copy_into_closed_stack(
+                target,
+                data.contents,
+                request.accept_loss,
+                self._with_source(self._name_of_copy(data), request.owner),
+                say=say,
+                watch=watch,
+                key_filter=request.key_filter,
+                guard=lambda: self._guard(target),
+            )
         await_standby_after_restore(target, self._say)
         return _restored(target.inventory.stack, result, data)
 
