@@ -21,14 +21,17 @@ class Forecast:
         self.restarted = self._nodes("restarts? ") | self._nodes("starts? again")
         self.perhaps_restarted = self._nodes("may restart")
         self.handing_over = self._nodes("first hands the role")
-        self.perhaps_handing_over = self._nodes("may first hand the role")
+        self.perhaps_handing_over = self._nodes("may first hand the role") | self._nodes_after("primary back from")
         self.taking_back = self._nodes("takes the role of primary back")
-        self.successors = set(re.findall(NODE, " ".join(re.findall("the role of primary to (.*)", output))))
+        self.successors = self._nodes_after("the role of primary to")
         self.keeps_connections = "clients stay connected" in output
         assert self.keeps_connections != ("clients will notice" in output), output
 
     def _nodes(self, verb):
         return set(re.findall(NODE, " ".join(re.findall(f"{NODES} {verb}", self.output, re.MULTILINE))))
+
+    def _nodes_after(self, words):
+        return set(re.findall(NODE, " ".join(re.findall(f"{words} (.*)", self.output))))
 
 
 @dataclass(frozen=True)

@@ -75,7 +75,7 @@ def test_a_replaced_node_does_not_restart_again_and_the_published_primary_return
     assert lines[1:5] == [
         "node-2, node-1 are replaced one after the other",
         "node-1 first hands the role of primary to node-2",
-        "node-1 takes the role of primary back",
+        "node-1 takes the role of primary back from node-2",
         "clients will notice:",
     ]
 

@@ -43,6 +43,7 @@ class HandBack:
     """A node of a plain replication becomes the primary again, because applications have its address."""
 
     node: str
+    predecessors: Sequence[str]
     is_certain: bool = True
 
 
@@ -101,7 +102,7 @@ class _Roles:
     def hand_back(self, name: str) -> Iterator[Step]:
         shard = self._shard_of[name]
         if self._primaries[shard] and self._primaries[shard] != {name}:
-            yield HandBack(name, is_certain=name not in self._primaries[shard])
+            yield HandBack(name, sorted(self._primaries[shard] - {name}), is_certain=name not in self._primaries[shard])
             self._primaries[shard] = {name}
 
 

@@ -30,7 +30,8 @@ def _describe_step(step: Step) -> str:
             verb = "first hands" if step.is_certain else "may first hand"
             return f"{step.primary} {verb} the role of primary to {listed(step.successors)}"
         case HandBack():
-            return f"{step.node} {'takes' if step.is_certain else 'may take'} the role of primary back"
+            verb = "takes" if step.is_certain else "may take"
+            return f"{step.node} {verb} the role of primary back from {listed(step.predecessors)}"
 
 
 def _verb(stops: Stops) -> str:
