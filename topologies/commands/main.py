@@ -76,7 +76,11 @@ GROUPS = {
         "backup": Listed("Make, list, verify, export and prune backups.", ("create --stack cluster", "list --stack cluster")),
         "restore": Listed(
             "Bring back the data of a backup or a point in time.",
-            ("--stack cluster --accept-loss", "--stack cluster --at 2026-05-04T12:00:00Z --into copy"),
+            (
+                "--stack cluster --accept-loss",
+                "--stack cluster --match 'order:*' --merge",
+                "--stack cluster --at 2026-05-04T12:00:00Z --into copy",
+            ),
         ),
         "archive": Listed(
             "Show the points in time that can be restored.",
