@@ -333,6 +333,7 @@ def _switch(flows: Flows, source: Source, writes: SourceWrites, turn: Turn, say:
                 say(f"looking for {WATCH_SECONDS:g} s whether applications still write")
                 if flows.notice_writes(WATCH_SECONDS, present_offsets):
                     raise CheckFailed("applications still write to the source: stop them, and run the same command again")
+            flows.require_all_keys(writes)
             flows.correct_relays()
             with flows.standing_still() if writes.are_stopped else nullcontext():  # else nothing stops keys from expiring
                 last_keys = flows.compare_changed()

@@ -14,6 +14,7 @@ from topologies.data.copy.target_shards import TargetShards
 from topologies.data.digest import Comparison
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
 from topologies.migration.comparison import Compared, compare_everything, compare_keys
+from topologies.migration.key_counts import count_differences
 from topologies.migration.mirror import Mirror
 from topologies.migration.module_obstacles import module_notes
 from topologies.migration.relay import Relay
@@ -22,10 +23,11 @@ from topologies.migration.shard_writer import ShardWriter, checkpoint_names
 from topologies.migration.source import Source
 from topologies.migration.source_check import SourceCheck
 from topologies.migration.source_facts import read_facts
+from topologies.migration.source_writes import SourceWrites
 from topologies.migration.stream_commands import StartAgain
 from topologies.migration.surplus import count_surplus, remove_surplus
 from topologies.migration.target import Target
-from topologies.servers.replies import data_memory_bytes
+from topologies.servers.replies import data_memory_bytes, info_fields
 from topologies.spec.modules import search
 from topologies.util.progress import Report
 from topologies.util.waiting import Deadline
@@ -219,6 +221,21 @@ class Flows:
         for _, check in self._checks:
             check.correct()
 
+    def require_all_keys(self, writes: SourceWrites) -> None:
+        """Raises CheckFailed if the source itself has another number of keys than the relays, which must have reached it."""
+        relays = [info_fields(bytes(flow.ask_relay("INFO", "keyspace")).decode()) for flow in self.flows]
+        found = count_differences(writes.keyspaces(), relays, is_paused=not writes.are_stopped, is_mirrored=bool(self.mirror))
+        if difference := next(found, None):
+            raise CheckFailed(
+                f"the source has {difference}. It has made changes that it did not replicate, as a script does with "
+                f"redis.set_repl. Applications stay where they are; end such writes, and {self._repetition} copies everything "
+                "once more"
+            )
+
+    @property
+    def _repetition(self) -> str:
+        return "`migrate run` with --again" if self.target.is_stack else "the same command"
+
     def module_notes(self, source: Source) -> tuple[str, ...]:
         """What of the data of modules could not be checked, and what differed at the last comparison."""
         return (*self._search_notes, *module_notes(read_facts(source), bool(self.mirror)))
@@ -279,11 +296,10 @@ class Flows:
 
     def _require_equal(self, comparison: Comparison) -> Comparison:
         if comparison.differences:
-            advice = "`migrate run` with --again" if self.target.is_stack else "the same command"
             raise CheckFailed(
                 f"{self.target.name} does not hold what the source holds (the source's and its own): "
-                f"{'; '.join(comparison.differences[:MOST_DIFFERENCES])}. Applications stay where they are; {advice} copies "
-                "everything once more"
+                f"{'; '.join(comparison.differences[:MOST_DIFFERENCES])}. Applications stay where they are; {self._repetition} "
+                "copies everything once more"
             )
         return comparison
 

@@ -160,9 +160,12 @@ class SourceWrites:
             for name in lines
         }
 
+    def keyspaces(self) -> list[Mapping[str, str]]:
+        """The fields of INFO keyspace of each primary."""
+        return list(self._pool.map(lambda name: self._connections[name].info("keyspace"), self._primaries))
+
     def count_keys(self) -> int:
-        fields = (self._connections[name].info("keyspace") for name in self._primaries)
-        return sum(sum(keys_by_database(one).values()) for one in fields)
+        return sum(sum(keys_by_database(fields).values()) for fields in self.keyspaces())
 
     def refuse(self) -> None:
         """Refuse writes of all users from now on, also on replicas, one of which may become the primary. Reads still work."""

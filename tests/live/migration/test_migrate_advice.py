@@ -40,6 +40,21 @@ def test_a_copy_is_continued_or_given_up(stack, source):
     assert source.client().set("written", 1)
 
 
+@pytest.mark.parametrize("options", [(), ("--stopped",)], ids=["paused", "stopped"])
+def test_keys_that_the_source_has_not_replicated_stop_the_cut_over(stack, source, options):
+    copy(stack, source).ok()
+    source.client().eval("redis.set_repl(redis.REPL_NONE) for n = 1, 50 do redis.call('SET', 'local:' .. n, n) end", 0)
+    migrate(stack, "cut-over", *options).failed(ExitCode.MISSED).says(f"{KEYS + 50} keys in database 0", "--again")
+    with source.client().pipeline() as writes:  # keys expire throughout the next cut-over
+        for number in range(3000):
+            writes.set(f"session:{number}", 1, px=10 * number + 1)
+        writes.execute()
+    migrate(stack, "run", "--from", source.url, "--again").ok()
+    migrate(stack, "cut-over", *options).ok().says("nothing was lost")
+    assert application_client(stack.access()).get("local:50") in ("50", b"50")
+    migrate(stack, "confirm").ok()
+
+
 def test_the_writes_move_to_the_stack_and_back(stack, source):
     copy(stack, source).ok()
     follow(Remedy.CUT_OVER, migrate(stack, "confirm").failed(ExitCode.MISSED), stack.env).ok()
