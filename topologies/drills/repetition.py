@@ -17,6 +17,7 @@ from topologies.util.progress import Report
 from topologies.util.waiting import Deadline
 
 POLL_SECONDS = 0.25
+READ_AGAIN_SECONDS = 3.0
 
 
 @dataclass(frozen=True)
@@ -124,7 +125,18 @@ class RepetitionRun:
         self.record_states("final")
         self.phase("audit")
         self.report(f"reading back what {self._operations:,} operations left")
+        self._outwait_misrouting()
         self.load.read_back(may_have_evicted=self.target.may_have_evicted())
+
+    def _outwait_misrouting(self) -> None:
+        """While writes are missing, wait for connections that find them. Only what is missing after that counts as lost."""
+        seconds = self.target.misrouting_seconds
+        if not seconds or not (missing := self.load.count_missing()):
+            return
+        self.report(f"{plural(missing, 'write')} not found; reading again on new connections for up to {seconds:g} s")
+        deadline = Deadline("the missing writes", seconds, READ_AGAIN_SECONDS)
+        while missing and deadline.pause(missing):
+            missing = self.load.count_missing()
 
     def record_states(self, moment: str) -> None:
         for state in self.target.node_states(moment, self.now()):

@@ -38,6 +38,8 @@ class Target(ABC):
 
     recovery_seconds: float = 60.0
     """How long to wait for writes after a heal."""
+    misrouting_seconds: float = 0.0
+    """How long new connections may still lead to an outdated server when the target looks healthy."""
 
     @property
     @abstractmethod

@@ -20,6 +20,7 @@ FREEZES = "for n in $(seq 12); do {freeze}; sleep 0.4; {thaw}; sleep 0.1; done"
 OLDER_SNAPSHOT = "{cli} save; sleep 3; {kill}; sleep 0.3; {start}"
 EVICTION = "{cli} config set maxmemory 1; sleep 0.5; {cli} config set maxmemory 50mb"
 PROMOTE = "{kill}; {replica} replicaof no one"
+RETURN = "{start}; (sleep 10; {cli} shutdown nosave) &"
 cache = partial(one_server, "maxmemory 50mb", "maxmemory-policy allkeys-lru")
 durable_server = partial(one_server, *DURABLE)
 
@@ -76,6 +77,9 @@ CASES = {
         partial(behind_envoy, "1.36", op_timeout=0.2), "{freeze}; sleep 1; {thaw}", "met", max_loss=0
     ),
     "HAProxy follows a promotion": Case(haproxy, PROMOTE, "met", max_downtime=5, max_loss=1),
+    "HAProxy prefers a former primary for a while, without INFO": Case(
+        haproxy, "{cli} save; " + PROMOTE, "met", max_loss=1, heal=RETURN, login="shop@", timeout=20, options=("--watch", "4")
+    ),
     "HAProxy has two primaries after the heal": Case(
         haproxy, PROMOTE, "missed", max_loss=1, heal="{start}", says="Keys of the drill may be left"
     ),

@@ -20,6 +20,8 @@ from topologies.util.waiting import Deadline
 
 MOST_WRITES = 1_000_000
 CLEAN_UP_SECONDS = 30.0
+MISROUTING_SECONDS = 30.0
+"""A former primary that returns acts as one for about 10 s, until a sentinel demotes it. A proxy may prefer it meanwhile."""
 POLL_SECONDS = 0.5
 TRIAL = "topologies.drills.external.trial"
 TRIAL_SECONDS = 120.0
@@ -33,6 +35,8 @@ class ExternalTarget(Target):
         self.address = address
         self.layout = layout
         self.recovery_seconds = timeout_seconds
+        if layout.kind == "address":  # it hides the servers behind it
+            self.misrouting_seconds = min(MISROUTING_SECONDS, timeout_seconds)
         self.first_survey = survey(address, layout, layout.servers)
         self._load = load
         self._prefix = prefix

@@ -8,6 +8,7 @@ output: the history, live. Standard error: one line of JSON per answer.
     {"do": "failures"}               -> {"errors": {name: how many writes it kept from being acknowledged}}
     {"do": "renew", "settings": …, "seconds": 8} -> {}; each client connects with these at a random moment from now
     {"do": "stop"}                   -> {"operations": recorded so far, "threads": still running, "exhausted": see most_writes}
+    {"do": "missing"}                -> {"writes": acknowledged ones that new connections do not find}; it records nothing
     {"do": "audit", "seconds": 60, "may_have_evicted": false} -> {"chunks": read}
     {"do": "tidy"}                   -> {"left": keys that could not be removed}
 
@@ -30,7 +31,7 @@ from typing import Any
 from topologies.drills.events import encode
 from topologies.drills.load.client_thread import ClientThread
 from topologies.drills.load.connections import encrypt_for
-from topologies.drills.load.final_read import read_lane, remove_lane, without_evictable
+from topologies.drills.load.final_read import count_missing, read_lane, remove_lane, without_evictable
 from topologies.drills.load.heartbeat import Heartbeat
 from topologies.drills.load.process_settings import ClientSettings
 from topologies.drills.load.requests import track_requests
@@ -128,6 +129,13 @@ class ClientAgent:
             errors.update(dict(client.failures))  # a copy, because the client goes on counting
         return {"errors": errors}
 
+    def missing(self) -> dict[str, Any]:
+        def count(client: ClientThread) -> int:
+            return count_missing(client.acknowledged_runs, read_lane(self._settings, client.lane, client.reserved, 0, 0))
+
+        with ThreadPoolExecutor(READERS) as pool:
+            return {"writes": sum(pool.map(count, self.clients))}
+
     def audit(self, seconds: float, *, may_have_evicted: bool) -> dict[str, Any]:
         """The final read of every lane."""
         chunks = 0
@@ -182,19 +190,20 @@ def answer(data: dict[str, Any]) -> None:
     os.write(2, json.dumps(data).encode() + b"\n")
 
 
-def serve(commands: Mapping[str, Callable[[dict[str, Any]], dict[str, Any]]]) -> None:
-    """Answer one command per line, these and `clock`, until `quit` or the end of standard input."""
+def serve(commands: Mapping[str, Callable[[dict[str, Any]], dict[str, Any]]]) -> bool:
+    """Answer one command per line, these and `clock`. Returns True after `quit`, and False at the end of standard input."""
     for line in sys.stdin:
         command = json.loads(line)
         name = command["do"]
         if name == "quit":
-            return
+            return True
         if name == "clock":
             answer({"now": time.monotonic_ns()})
         elif name in commands:
             answer(commands[name](command))
         else:
             answer({"error": f"unknown command {name!r}"})
+    return False
 
 
 def main() -> None:
@@ -217,6 +226,7 @@ def main() -> None:
         "last_acknowledged": lambda _command: agent.last_acknowledged(),
         "count": lambda _command: agent.count(),
         "failures": lambda _command: agent.failures(),
+        "missing": lambda _command: agent.missing(),
         "audit": lambda command: agent.audit(command["seconds"], may_have_evicted=command.get("may_have_evicted", False)),
         "tidy": lambda _command: agent.tidy(),
     }

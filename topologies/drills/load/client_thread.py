@@ -69,6 +69,8 @@ class ClientThread(threading.Thread):
         self.reserved = 0
         self.operations = 0
         self.acknowledged = 0
+        self.acknowledged_runs: list[list[int]] = []
+        """The first and the last value of each unbroken run of acknowledged writes."""
         self.failures: Counter[str] = Counter()
         """How many writes were not acknowledged, by error."""
         self.last_acknowledged_start = 0
@@ -205,6 +207,10 @@ class ClientThread(threading.Thread):
                 outcome = "info"  # the request for a confirmation was refused, not the write
         end = time.monotonic_ns()
         if outcome == "ok":
+            if self.acknowledged_runs and self.acknowledged_runs[-1][1] == value - 1:
+                self.acknowledged_runs[-1][1] = value
+            else:
+                self.acknowledged_runs.append([value, value])
             self.last_confirmed = value
             self.acknowledged += 1
             self.last_acknowledged_start = start - self._origin

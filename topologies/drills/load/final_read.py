@@ -1,7 +1,7 @@
 """The final read: what the stack holds of every lane, chunk by chunk."""
 
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -65,6 +65,15 @@ def compare_chunk(
             present.append([number, number])
     ranges = tuple((low, high) for low, high in present)
     return FinalRead(at, lane, max(first, 1), last, ranges, tuple(wrong), node, None)
+
+
+def count_missing(acknowledged_runs: Iterable[Sequence[int]], final_reads: Iterable[FinalRead]) -> int:
+    """How many acknowledged values of a lane these reads have not found. Each run is a first and a last value. Pure."""
+    missing = {value for first, last in acknowledged_runs for value in range(first, last + 1)}
+    for final_read in final_reads:
+        for first, last in final_read.present:
+            missing.difference_update(range(first, last + 1))
+    return len(missing)
 
 
 def without_evictable(reads_of_stream: Iterable[FinalRead]) -> Iterator[FinalRead]:

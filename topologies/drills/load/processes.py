@@ -137,6 +137,10 @@ class LoadProcesses:
             operations += stopped["operations"]
         return operations
 
+    def count_missing(self) -> int:
+        """How many acknowledged writes of the stopped clients cannot be read at this moment."""
+        return sum(process.ask("missing", within=READ_BACK_SECONDS * 10)["writes"] for process in self.clients.values())
+
     def read_back(self, *, may_have_evicted: bool) -> None:
         """The final read. Whatever cannot be read is in the history as such."""
         for process in (*self.workloads, *self.clients.values()):

@@ -41,6 +41,15 @@ class NewPrimary:
     demoted: float
 
 
+@dataclass(frozen=True)
+class Misrouting:
+    """For `seconds` from the first read, new connections lead to a former primary that lacks all writes from `since` on."""
+
+    shard: int
+    since: float
+    seconds: float
+
+
 @dataclass
 class Case:
     setup: str
@@ -49,6 +58,7 @@ class Case:
     stops: list[Stop] = field(default_factory=list)
     removals: list[Removal] = field(default_factory=list)
     new_primaries: list[NewPrimary] = field(default_factory=list)
+    misrouting: Misrouting | None = None
     watch: float | None = None
     max_downtime: float | None = None
     max_loss: float | None = None
@@ -138,6 +148,8 @@ def generate(seed):
         case.watch = failover(case, chance, shard, at + 4.0) + 1.0
     case.max_downtime = limit_around(case.downtime, chance)
     case.max_loss = limit_around(case.loss, chance)
+    if setup in ("server", "proxy") and case.new_primaries and chance.random() < 0.5:  # the former primary returns
+        case.misrouting = Misrouting(shard, case.new_primaries[-1].at, seconds=chance.choice((1.0, 10.0)))
     return case
 
 

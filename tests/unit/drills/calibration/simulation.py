@@ -9,7 +9,7 @@ from types import SimpleNamespace
 import redis
 
 from tests.unit.clock import FakeClock
-from tests.unit.drills.calibration.model import TIMEOUT
+from tests.unit.drills.calibration.model import TIMEOUT, Removal
 from topologies.drills.external.address import Address
 from topologies.drills.external.external_redis import ExternalRedis
 from topologies.drills.external.layout import Layout
@@ -32,6 +32,7 @@ class Servers:
         self.clock = clock
         self.zero = math.inf
         self.streams = defaultdict(list)
+        self.first_read = math.inf
 
     @property
     def now(self):
@@ -51,8 +52,12 @@ class Servers:
         primaries = {shard + 1: (f"shard-{shard}", self.generation(shard, self.now)) for shard in self.case.shards}
         return Layout(kind=self.case.setup, primaries=primaries, slots=SLOTS if self.case.setup == "cluster" else {})
 
-    def read(self, shard, key):
+    def read(self, shard, key, connected_at):
         removals = [removal for removal in self.case.removals if removal.shard == shard and removal.at <= self.now]
+        self.first_read = min(self.first_read, self.now)
+        misrouting = self.case.misrouting
+        if misrouting and misrouting.shard == shard and connected_at < self.first_read + misrouting.seconds:
+            removals.append(Removal(shard, self.now, misrouting.since, math.inf))
         return [
             entry
             for written, entry in self.streams[key]
@@ -110,6 +115,7 @@ class ClientConnection:
         self._servers = servers
         self._settings = settings
         self._clock = clock
+        self._connected_at = servers.now
 
     def execute_command(self, command, key, *arguments):
         lane = next(lane for lane in self._settings.lanes if key.startswith(f"{lane.key}:"))
@@ -119,7 +125,8 @@ class ClientConnection:
             return self._write(shard, key, entry=(arguments[0], list(arguments[1:])))
         if command == "XRANGE":
             first, last = (0, math.inf) if arguments == ("-", "+") else arguments
-            return [entry for entry in self._servers.read(shard, key) if first <= int(entry[0].partition("-")[0]) <= last]
+            entries = self._servers.read(shard, key, self._connected_at)
+            return [entry for entry in entries if first <= int(entry[0].partition("-")[0]) <= last]
         return 1
 
     def _write(self, shard, key, entry):

@@ -23,3 +23,8 @@ def test_a_verdict_is_right_and_is_unknown_only_where_something_is_hidden(seed, 
 def test_the_cases_cover_both_verdicts_on_every_setup_with_and_without_full_sight():
     cases = [generate(seed) for seed in SEEDS]
     assert len({(case.setup, case.breaks_a_limit, bool(case.denied)) for case in cases}) == 16
+
+
+def test_the_cases_cover_both_verdicts_when_reads_reach_a_former_primary():
+    cases = [generate(seed) for seed in SEEDS]
+    assert {case.breaks_a_limit for case in cases if case.misrouting and case.max_loss is not None} == {False, True}
