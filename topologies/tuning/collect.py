@@ -12,6 +12,7 @@ from topologies.errors import ToolkitError, Unreachable
 from topologies.health.observing.observation import Observation, observe_stack
 from topologies.health.observing.shards import LiveShard, live_shards
 from topologies.remedies import Remedy
+from topologies.servers.application_use import sentinel_calls
 from topologies.servers.key_connection import KeyLink
 from topologies.servers.node_connections import Fleet
 from topologies.stack.inventory import Access
@@ -47,7 +48,8 @@ def collect(access: Access, seconds: float) -> StackSample:
         first, last = before[node.name], after[node.name]
         try:
             if isinstance(first, Reading) and isinstance(last, Reading):
-                use = use_between(first, last, node.name, shard_of[node.name], asked.get(node.name, Counter()), since)
+                own = asked.get(node.name, Counter()) + Counter(sentinel_calls(len(inventory.sentinels), last.at - first.at))
+                use = use_between(first, last, node.name, shard_of[node.name], own, since)
                 use = replace(use, busiest_keys=busiest.get(node.name))
                 slots = named.get(node.name, ())
                 uses.append(use if isinstance(slots, ToolkitError) else replace(use, hot_slots=slots))

@@ -12,10 +12,10 @@ from contextlib import contextmanager, suppress
 from dataclasses import replace
 from typing import Any, NamedTuple
 
+from topologies.servers.application_use import command_totals
 from topologies.servers.key_connection import KeyLink, RawCommand
 from topologies.servers.replies import info_fields, keys_by_database
 from topologies.servers.server_connection import Refused, worked
-from topologies.tuning.node_counters import command_totals
 from topologies.tuning.samples import Elements, KeySample, ShardKeys
 from topologies.util.byte_sizes import parse_bytes
 

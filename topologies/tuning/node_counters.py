@@ -9,6 +9,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from topologies.errors import Undetermined
+from topologies.servers.application_use import application_calls, command_totals, replicated_commands
 from topologies.servers.node_connections import Link
 from topologies.servers.replies import DataRole, Reply, info_fields, items, pairs, text
 from topologies.servers.server_connection import Refused
@@ -18,25 +19,23 @@ from topologies.tuning.samples import Buckets, CommandUse, NodeUse, SlowCall
 
 INFO_SECTIONS = ("server", "clients", "memory", "stats", "replication", "persistence", "commandstats", "modules")
 SLOW_CALLS = 64
-NOT_LOAD = (
-    "info", "latency", "slowlog", "ping", "role", "auth", "hello", "acl", "config", "client", "select", "readonly", "psync",
-    "replconf", "cluster", "command", "bgsave", "bgrewriteaof", "save", "shutdown", "replicaof", "slaveof", "failover", "debug",
-    "wait", "waitaof", "quit", "lastsave", "monitor", "memory", "hotkeys",
-)  # fmt: skip
-"""Commands that administer a server or watch it; they are no load that applications make."""
 KEY_IN_FIRST_ARGUMENT = frozenset({"eval", "evalsha", "eval_ro", "evalsha_ro", "fcall", "fcall_ro", "xread", "xreadgroup"})
 """Commands whose first argument is no key."""
 
 
 @dataclass(frozen=True)
 class Reading:
-    """The statistics of a node at the moment `at` (monotonic clock), and its slow log with the Unix time of each entry."""
+    """The statistics of a node at the moment `at` (monotonic clock), and its slow log with the Unix time of each entry.
+
+    `replicated` are the commands that a replica has run for its primary.
+    """
 
     at: float
     info: Mapping[str, str]
     latency: Mapping[str, Buckets]
     slow_calls: tuple[tuple[int, SlowCall], ...]
     modules: Mapping[str, int] = field(default_factory=dict)
+    replicated: frozenset[str] = frozenset()
 
 
 def read(link: Link) -> Reading:
@@ -45,17 +44,20 @@ def read(link: Link) -> Reading:
     for reply in (info, latency, slow):
         if isinstance(reply, Refused):
             raise reply
+    at = time.monotonic()
+    fields = info_fields(text(info))  # type: ignore[arg-type]
     return Reading(
-        at=time.monotonic(),
-        info=info_fields(text(info)),  # type: ignore[arg-type]
+        at=at,
+        info=fields,
         latency=dict(_histograms(latency)),  # type: ignore[arg-type]
         slow_calls=tuple(_slow_calls(slow)),  # type: ignore[arg-type]
         modules=module_versions(str(info)),
+        replicated=frozenset() if fields["role"] == "master" else replicated_commands(link, dict(command_totals(fields))),
     )
 
 
 def use_between(before: Reading, after: Reading, node: str, shard: int, asked: Counter[str], since: float) -> NodeUse:
-    """What a node did between two readings, without the calls that were `asked` for this; `since` is the Unix time of `before`.
+    """What a node did for applications between two readings; `asked` are our own calls, `since` is the Unix time of `before`.
 
     Raises Undetermined when it has restarted meanwhile, because its counters began again.
     """
@@ -63,14 +65,9 @@ def use_between(before: Reading, after: Reading, node: str, shard: int, asked: C
         raise Undetermined(f"{node} has restarted meanwhile")
     role: DataRole = "primary" if after.info.get("role") == "master" else "replica"
     commands = {}
-    earlier = dict(command_totals(before.info))
-    for name, (calls, microseconds) in command_totals(after.info):
-        previous = earlier.get(name, (0, 0))
-        new, took = calls - previous[0], (microseconds - previous[1]) / 1e6
-        own = min(new, asked[name])
-        if new > own and name.partition("|")[0] not in NOT_LOAD:
-            latency = _growth(before.latency.get(name, {}), after.latency.get(name, {}))
-            commands[name] = CommandUse(new - own, took * (new - own) / new, latency)
+    earlier, later = dict(command_totals(before.info)), dict(command_totals(after.info))
+    for name, calls, seconds in application_calls(earlier, later, own=asked, replicated=before.replicated | after.replicated):
+        commands[name] = CommandUse(calls, seconds, _growth(before.latency.get(name, {}), after.latency.get(name, {})))
     return NodeUse(
         node=node,
         shard=shard,
@@ -82,14 +79,6 @@ def use_between(before: Reading, after: Reading, node: str, shard: int, asked: C
         slow_calls=tuple(call for at, call in after.slow_calls if at >= int(since)),
         modules=after.modules,
     )
-
-
-def command_totals(info: Mapping[str, str]) -> Iterator[tuple[str, tuple[int, int]]]:
-    """Calls and microseconds by command: `cmdstat_get:calls=21,usec=175,usec_per_call=8.33,…`."""
-    for name, value in info.items():
-        if name.startswith("cmdstat_"):
-            fields = dict(part.split("=", 1) for part in value.split(","))
-            yield name.removeprefix("cmdstat_"), (int(fields["calls"]), int(fields["usec"]))
 
 
 def _histograms(reply: Reply) -> Iterator[tuple[str, Buckets]]:

@@ -1,11 +1,11 @@
 """Generates a benchmark's load in a client container. It speaks the protocol of `drills/load/client_agent.py`.
 
     {"do": "fill"}                     -> {"keys": written}
-    {"do": "tidy"}                     -> {"keys": removed}
     {"do": "measure", "seconds": 3}    -> {"seconds": …, "cpu_seconds": of this process, "reads": histogram, "writes": histogram,
                                            "errors": {first word: count}}
 
-One thread serves all connections, because threads would wait for each other. Keys expire, so nothing is left if it is killed.
+One thread serves all connections, because threads would wait for each other. The command removes the keys. If it dies,
+standard input ends without `quit`, and this process removes them. They also expire, in case both are killed.
 """
 
 import gc
@@ -18,6 +18,7 @@ import sys
 import time
 from collections import Counter
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from typing import Any
 
 from topologies.drills.load.client_agent import answer, serve
@@ -101,10 +102,10 @@ class LoadAgent:
         """Write every key once."""
         return self._send_all(self._writes)
 
-    def tidy(self) -> dict[str, Any]:
+    def tidy(self) -> None:
         """Remove every key."""
         keys = self._settings["keys"]
-        return self._send_all({node: [packed(b"UNLINK", name.encode()) for name in names] for node, names in keys.items()})
+        self._send_all({node: [packed(b"UNLINK", name.encode()) for name in names] for node, names in keys.items()})
 
     def _send_all(self, requests: Mapping[str, Sequence[bytes]]) -> dict[str, Any]:
         """Send requests one by one. The first connections lead to one node each, in sorted order."""
@@ -171,13 +172,11 @@ def main() -> None:
     gc.freeze()
     gc.disable()
     answer({"ready": True})
-    serve(
-        {
-            "fill": lambda _command: agent.fill(),
-            "measure": lambda command: agent.measure(command["seconds"]),
-            "tidy": lambda _command: agent.tidy(),
-        }
-    )
+    has_quit = False
+    with suppress(BrokenPipeError):  # an answer to a command that was killed
+        has_quit = serve({"fill": lambda _command: agent.fill(), "measure": lambda command: agent.measure(command["seconds"])})
+    if not has_quit:
+        agent.tidy()
 
 
 if __name__ == "__main__":

@@ -1,10 +1,7 @@
 """Runs a benchmark on a healthy stack: clients in its network, which send every request to the primary that has the key."""
 
 import contextlib
-import secrets
 from collections.abc import Callable
-
-from redis.crc import key_slot
 
 from topologies.docker.containers import owned_objects
 from topologies.drills.faults.containers import PURPOSE, StackContainers
@@ -14,10 +11,11 @@ from topologies.drills.load.load_plan import Load, client_settings
 from topologies.drills.lock import load_lock
 from topologies.drills.steady_state import require_steady
 from topologies.errors import UsageError
-from topologies.health.observing.slots import cluster_slots
 from topologies.stack.inventory import Access
+from topologies.tuning.benchmark.keys import by_primary, new_names, remove_keys, require_room
 from topologies.tuning.benchmark.result import LoadSettings, Result, Round
 from topologies.util.histogram import added, percentile
+from topologies.util.interruption import uninterrupted
 
 AGENT = "topologies.tuning.benchmark.load_agent"
 WARM_UP_SECONDS = 2.0
@@ -29,11 +27,14 @@ PATIENCE_SECONDS = 40.0
 def run(access: Access, load: LoadSettings, rounds: int, report: Callable[[Round], object]) -> Result:
     """Fill the keys, warm up, and measure `rounds` times; `report` gets each round. No drill can run at the same time.
 
-    Raises CheckFailed when the stack is not healthy, Busy while a drill runs.
+    Raises CheckFailed when the stack is not healthy, UsageError when the keys do not fit, Busy while a drill runs.
     """
     inventory = access.inventory
     containers = StackContainers(inventory)
-    keys = place_keys(access, load.keys)
+    observation = require_steady(access)
+    names = new_names(load.keys)
+    keys = by_primary(names, observation, inventory)
+    require_room(keys, load, observation, inventory)
     if load.connections < load.processes * len(keys):
         raise UsageError(
             f"--clients is {load.connections}, but {load.processes} processes need one for each of {len(keys)} primaries; "
@@ -52,7 +53,7 @@ def run(access: Access, load: LoadSettings, rounds: int, report: Callable[[Round
         "value_bytes": load.value_bytes,
     }
     with load_lock(containers, "a benchmark"), contextlib.ExitStack() as started:
-        started.callback(owned_objects.remove_own, containers.client, PURPOSE, inventory.stack)
+        started.callback(_clean_up, access, containers, names)
         container = client_container(inventory, "load", MAIN_OCTET)
         processes: list[ClientProcess] = []
         for number in range(load.processes):
@@ -68,21 +69,17 @@ def run(access: Access, load: LoadSettings, rounds: int, report: Callable[[Round
             measured.append(one)
             report(one)
             errors = {name: errors.get(name, 0) + refused.get(name, 0) for name in {*errors, *refused}}
-        processes[0].ask("tidy", within=FILL_SECONDS)
     engine = f"{inventory.engine.name} {inventory.engine.version}"
     return Result(inventory.stack, inventory.topology, engine, load, tuple(measured), errors)
 
 
-def place_keys(access: Access, count: int) -> dict[str, list[str]]:
-    """Generate key names, grouped by the primary that owns them. Raises CheckFailed if the stack is not healthy."""
-    observation = require_steady(access)
-    primary = next(node.name for node in access.inventory.data_nodes if observation.of(node.name).is_primary)
-    owners = cluster_slots(observation, access.inventory).owners if access.inventory.topology == "cluster" else {}
-    prefix = f"redis-topologies:benchmark:{secrets.token_hex(3)}"
-    keys: dict[str, list[str]] = {}
-    for name in (f"{prefix}:{number}" for number in range(count)):
-        keys.setdefault(owners[key_slot(name.encode())] if owners else primary, []).append(name)
-    return keys
+def _clean_up(access: Access, containers: StackContainers, names: list[str]) -> None:
+    """The clients go first, so that none writes a key again."""
+    with uninterrupted():
+        try:
+            owned_objects.remove_own(containers.client, PURPOSE, access.inventory.stack)
+        finally:
+            remove_keys(access, names)
 
 
 def _measure(processes: list[ClientProcess], seconds: float) -> tuple[Round, dict[str, int]]:
