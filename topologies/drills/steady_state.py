@@ -13,10 +13,10 @@ from topologies.drills.faults.targets import Roles
 from topologies.drills.load.load_plan import SlotRanges
 from topologies.errors import CheckFailed, ToolkitError
 from topologies.health.diagnosing.diagnosis import Diagnosis, diagnose_servers
-from topologies.health.gather import try_writes
 from topologies.health.observing.data_work import DataWork
 from topologies.health.observing.observation import NodeState, Observation, observe_fleet, observe_stack
 from topologies.health.observing.shards import live_shards
+from topologies.health.observing.trial_writes import try_writes
 from topologies.operations.converge.data_files import save_changes
 from topologies.operations.converge.restart_order import accepts_loss, data_in_memory_only
 from topologies.remedies import Remedy

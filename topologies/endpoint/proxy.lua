@@ -156,6 +156,7 @@ end
 
 local function on_info(node, text)
     local before, info = node.info, routing.parse_info(text)
+    node.history = routing.measure_lags(node.history, info, Watch.now(), settings.max_lag_seconds)
     node.info, node.asked, node.answered_on = info, node.sent, node.socket
     node.startup = Startup.follow(node.startup, info, Watch.now())
     node.other_clients = math.max(0, tonumber(info.connected_clients) + tonumber(info.connected_slaves) - sessions_of(node))

@@ -12,6 +12,7 @@
 local routing = {}
 
 local NO_PRIMARY_YET = "127.0.0.1" -- what an empty node follows until it gets a role
+local SAMPLE_SECONDS = 1
 
 local function is_primary(node)
     return node ~= nil and node.info ~= nil and node.info.role == "master"
@@ -88,7 +89,7 @@ local function is_handing_over(view, primary)
     return false
 end
 
--- Replicas that acknowledged to the primary in time. If that has fallen silent, those that did until then.
+-- Replicas that are not further behind than the limit. If the primary has fallen silent, those that were not until then.
 local function replicas_in_sync(view, address, max_lag)
     local primary, found = view.nodes[address], {}
     for replica, lag in pairs(primary.info.lags) do
@@ -132,21 +133,42 @@ function routing.accepts_writes(info, min_replicas)
     return connected == nil or connected >= min_replicas
 end
 
--- The fields of a reply to INFO. `lags` has the seconds since each online replica acknowledged, by address.
--- `has_copying_replica`: another one is in a full sync.
+-- The fields of a reply to INFO. By the address of each online replica, `offsets` has what it acknowledged, and `lags` the seconds
+-- since then. `has_copying_replica`: another one is in a full sync.
 function routing.parse_info(text)
-    local info = { lags = {} }
+    local info = { lags = {}, offsets = {} }
     for name, value in text:gmatch("([%w_]+):([^\r\n]*)") do
-        local address, state, lag = value:match("^ip=([^,]+),.*state=([%w_]+),.*lag=(%d+)")
+        local address, state, offset, lag = value:match("^ip=([^,]+),.*state=([%w_]+),offset=(%d+),lag=(%d+)")
         if not address then
             info[name] = value
         elseif state == "online" then
-            info.lags[address] = tonumber(lag)
+            info.lags[address], info.offsets[address] = tonumber(lag), tonumber(offset)
         else
             info.has_copying_replica = true
         end
     end
     return info
+end
+
+-- A replica acknowledges every second, however far behind it is. So this raises `info.lags` to the time for which the primary has
+-- been beyond each replica's offset, as servers/offset_history.py does. `history` is what the last call for this server returned.
+function routing.measure_lags(history, info, now, max_lag)
+    if info.role ~= "master" then return nil end
+    local offset = tonumber(info.master_repl_offset)
+    if not history or offset < history[#history].offset then history = { { offset = offset, at = now } } end
+    local last = history[#history]
+    if offset > last.offset and now - last.at >= SAMPLE_SECONDS then history[#history + 1] = { offset = offset, at = now } end
+    -- One sample beyond the limit is enough.
+    while history[2] and now - history[2].at >= max_lag + 1 do table.remove(history, 1) end
+    for address, acknowledged in pairs(info.offsets) do
+        for _, sample in ipairs(history) do
+            if sample.offset > acknowledged then
+                info.lags[address] = math.max(info.lags[address], math.floor(now - sample.at))
+                break
+            end
+        end
+    end
+    return history
 end
 
 return routing

@@ -8,7 +8,7 @@ from dataclasses import replace
 from topologies.docker.containers.container_comparison import SET_BACK
 from topologies.docker.engine.stack_engines import StackEngines
 from topologies.docker.volumes.node_volumes import read_volumes
-from topologies.errors import ToolkitError, Unreachable
+from topologies.errors import ToolkitError
 from topologies.health.diagnosing.lost_shards import lost_shards
 from topologies.health.diagnosing.problems import find_problems
 from topologies.health.observing.backups import may_have_backups
@@ -17,29 +17,30 @@ from topologies.health.observing.container_drift import container_drift
 from topologies.health.observing.crashes import recent_crashes
 from topologies.health.observing.drift import settings_drift
 from topologies.health.observing.endpoint_routes import misrouted_endpoints
-from topologies.health.observing.facts import PAUSED, Facts
+from topologies.health.observing.facts import Facts
 from topologies.health.observing.key_counts import with_missing_keys
+from topologies.health.observing.missing_files import with_missing_files
 from topologies.health.observing.observation import Observation, observe_fleet
+from topologies.health.observing.replica_lag import with_lags
 from topologies.health.observing.searches import find_search_blockers
 from topologies.health.observing.sync_loops import find_sync_loops
-from topologies.servers.node_connections import WRITE_NOTHING, Fleet, Link
+from topologies.health.observing.trial_writes import try_writes
+from topologies.servers.node_connections import Fleet
 from topologies.servers.replies import info_fields, oom_errors, text
-from topologies.servers.server_connection import Refused
 from topologies.stack.inventory import Access, Inventory
 
 REFUSAL_SECONDS = 1.1
 """For how long the OOM errors of a server are counted. It covers a queue that gets room once a second."""
-REFUSALS = ("NOREPLICAS", "MISCONF")
-"""The errors with which a primary refuses every write. Full memory is seen in INFO."""
 
 
 def gather_node_facts(fleet: Fleet, access: Access, observation: Observation) -> Facts:
-    """Add to an observation what is too slow for a poll: drift, volumes, endpoints and a trial write."""
+    """Add to an observation what is too slow for a poll: drift, lags, volumes, endpoints and a trial write."""
     inventory, answering = access.inventory, [node.name for node in observation.answering]
     observation = with_missing_keys(fleet, _with_refusals(fleet, observation), inventory)
+    observation = with_lags(fleet, observation, inventory)
     with ThreadPoolExecutor(3) as pool:
         crashes = pool.submit(lambda: tuple(recent_crashes(observation, inventory)))
-        volumes = pool.submit(with_volumes, observation, inventory, _nodes_to_read(observation, inventory))
+        volumes = pool.submit(_with_files, observation, inventory)
         containers = pool.submit(lambda: tuple(container_drift(inventory, answering)))
         facts = Facts(
             inventory,
@@ -89,6 +90,11 @@ def _with_refusals(fleet: Fleet, observation: Observation) -> Observation:
     return replace(observation, nodes=tuple(nodes))
 
 
+def _with_files(observation: Observation, inventory: Inventory) -> Observation:
+    observation = with_missing_files(observation, inventory, [node.name for node in inventory.data_nodes])
+    return with_volumes(observation, inventory, _nodes_to_read(observation, inventory))
+
+
 def _nodes_to_read(observation: Observation, inventory: Inventory) -> set[str]:
     """The nodes that do not work, and one other for the disk of each host. Each costs a process in a container."""
     states = [observation.of(node.name) for node in inventory.data_nodes]
@@ -107,21 +113,6 @@ def with_volumes(observation: Observation, inventory: Inventory, names: Collecti
     return replace(
         observation, nodes=tuple(replace(node, volume=volumes.get(node.name, node.volume)) for node in observation.nodes)
     )
-
-
-def try_writes(fleet: Fleet, observation: Observation) -> dict[str, str]:
-    """Send each primary a write that changes nothing; returns the answers of those that do not accept it."""
-    primaries = [node.name for node in observation.nodes if node.is_primary and not (node.loading or node.unconfirmed)]
-    return {name: str(answer) for name, answer in fleet.each(_try_write, primaries).items() if answer}
-
-
-def _try_write(link: Link) -> str | ToolkitError:
-    try:
-        (reply,) = link.try_all([WRITE_NOTHING])
-    except Unreachable:  # INFO does not show a pause
-        link.ask("PING")  # raises if the server answers nothing at all
-        return PAUSED
-    return reply if isinstance(reply, Refused) and str(reply).startswith(REFUSALS) else ""
 
 
 def needs_convergence(access: Access) -> bool:

@@ -95,6 +95,17 @@ def save_snapshot(link: Link) -> bool:
             return await_idle(link).save_ok
 
 
+def save_anew(link: Link) -> None:
+    """Let a server write the files that it would start from. Raises CheckFailed if that fails."""
+    if await_idle(link).append_only:
+        link.ask("BGREWRITEAOF")
+        is_saved = await_rewritten(link).rewrite_ok
+    else:
+        is_saved = save_snapshot(link)
+    if not is_saved:
+        raise CheckFailed(f"{link.node.name} has its data only in memory, and cannot write new files (is its disk full?)")
+
+
 def switch_log_on(link: Link) -> None:
     """The server writes the file from its memory; until that has worked, what it noted is still `no`."""
     await_idle(link)

@@ -34,6 +34,9 @@ SLOT_MIGRATION = "~* +@write +select +multi +exec +cluster|syncslots"
 NOT_TO_SENTINELS = f"-publish (+publish {channels_except(SENTINEL_CHANNEL)})"
 """A selector that keeps PUBLISH off the sentinels' channel. The user's own `&*` stays, because PSUBSCRIBE needs it."""
 
+TRIAL_CHANNEL = "redis-topologies:trial"
+"""`monitor` may publish there, which tells it whether a primary has paused its writes."""
+
 DATA_NODES: Mapping[str, str] = {
     # Everything on keys, nothing that administers the server.
     APPLICATION_USER: f"~* &* +@all -@admin -@dangerous {FRAMEWORKS} {ASK_CLUSTER}",
@@ -44,7 +47,8 @@ DATA_NODES: Mapping[str, str] = {
     "+client|setname +client|kill +script|kill",
     # No CONFIG GET: it reveals masterauth, and the `replication` login can copy all data.
     "monitor": f"+@connection -@dangerous +info +role +slowlog|get +slowlog|len +latency|latest +latency|history "
-    f"+latency|histogram +memory|stats +dbsize +lastsave {ASK_CLUSTER}",
+    f"+latency|histogram +memory|stats +dbsize +lastsave +client|list +function|list +multi +exec +discard {ASK_CLUSTER} "
+    f"(+publish &{TRIAL_CHANNEL})",
     "backup": f"~* +@read +@connection -@dangerous +info +role +scan +psync +sync +replconf +bgsave +lastsave "
     f"+client|pause +client|unpause {ASK_CLUSTER}",
 }

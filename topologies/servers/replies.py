@@ -96,7 +96,8 @@ class Shard:
 class ConnectedReplica:
     """A replica as its primary sees it; `state` is `online` once it follows the stream of writes.
 
-    `silent_seconds` have passed since its last acknowledgement, which it sends every second.
+    `silent_seconds` have passed since its last acknowledgement, which it sends every second. That is not its lag:
+    see `offset_history.py`.
     """
 
     address: str
@@ -134,7 +135,10 @@ class Replication:
 
 @dataclass(frozen=True)
 class Persistence:
-    """The persistence section of INFO. The pairs are the progress of a load and of a child process: done, and in all."""
+    """The persistence section of INFO. The pairs are the progress of a load and of a child process: done, and in all.
+
+    `saves` counts the snapshots begun since the start, and `loaded_keys` the keys of the last one that was loaded.
+    """
 
     loading: bool
     aof_enabled: bool
@@ -147,6 +151,8 @@ class Persistence:
     log_bytes: int = 0
     loaded_bytes: tuple[int, int] = (0, 0)
     saved_keys: tuple[int, int] = (0, 0)
+    saves: int = 0
+    loaded_keys: int = 0
 
     @property
     def is_ok(self) -> bool:
@@ -276,6 +282,8 @@ def server_info(answer: str) -> ServerInfo:
             log_bytes=int(fields.get("aof_current_size", "0")),
             loaded_bytes=(int(fields.get("loading_loaded_bytes", "0")), int(fields.get("loading_total_bytes", "0"))),
             saved_keys=(int(fields.get("current_save_keys_processed", "0")), int(fields.get("current_save_keys_total", "0"))),
+            saves=int(fields.get("rdb_saves", "0")),
+            loaded_keys=int(fields.get("rdb_last_load_keys_loaded", "0")),
         ),
         replication=_replication(fields),
         function_libraries=int(fields.get("number_of_libraries", "0")),

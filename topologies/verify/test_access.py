@@ -65,7 +65,10 @@ DATA_MUST_NOT = {
         *FRAMEWORKS,
         *(set(ADMINISTERS) - {"REPLICAOF NO ONE", "CONFIG REWRITE", "CLIENT KILL 127.0.0.1:1"}),
     ),
-    "monitor": (*READS, *WRITES, *FRAMEWORKS, *ADMINISTERS, "PSYNC ? -1", f"EVAL return 0 {KEY}", "SUBSCRIBE verify"),
+    "monitor": (
+        *READS, *WRITES, "FLUSHDB", "KEYS *", *ADMINISTERS, "PSYNC ? -1", f"EVAL return 0 {KEY}", "SUBSCRIBE verify",
+        "PUBLISH verify 1",
+    ),
     # It pauses writers while it begins the snapshots of a consistent backup.
     "backup": (*WRITES, *FRAMEWORKS, *(set(ADMINISTERS) - {"CLIENT PAUSE 1"}), f"RESTORE {KEY} 0 x", f"EVAL return 0 {KEY}"),
 }  # fmt: skip

@@ -5,8 +5,8 @@ import pytest
 from tests.unit.observations import inventory_of, observed, replicated
 from topologies.errors import Unreachable
 from topologies.health.diagnosing.diagnosis import diagnose
-from topologies.health.gather import try_writes
 from topologies.health.observing.facts import Facts
+from topologies.health.observing.trial_writes import try_writes
 from topologies.servers.node_connections import Fleet, Link
 from topologies.servers.server_connection import Refused
 from topologies.stack.inventory import Access, Credentials

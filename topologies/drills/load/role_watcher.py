@@ -21,6 +21,7 @@ from topologies.drills.events import Marker, Replicas, Role, RoleWord, encode
 from topologies.drills.load.client_agent import FLUSH_SECONDS, answer, serve, write_all
 from topologies.drills.load.heartbeat import Heartbeat
 from topologies.servers.connect import open_client
+from topologies.servers.offset_history import OffsetHistory
 from topologies.servers.timeouts import ROLE_WATCHER_TIMEOUTS, SENTINEL_EVENTS_TIMEOUTS, Timeouts
 
 SHORTEST_PERIOD_SECONDS = 0.05
@@ -32,7 +33,7 @@ COUNT_REPLICAS_SECONDS = 0.25
 REPEAT_SECONDS = 1.0
 """Replica counts are recorded when they change, and at least this often."""
 MAX_LAG_SECONDS = 2
-"""A replica whose last report is older does not count as in sync."""
+"""A replica that is further behind, or whose last report is older, does not count as in sync."""
 SENTINEL_EVENTS: Mapping[str, RoleWord] = {"+sdown": "suspect", "+odown": "failed"}
 
 
@@ -83,6 +84,7 @@ class ReplicaCounter:
         self._counted_at = 0.0
         self._recorded_at = 0.0
         self._in_sync: int | None = None
+        self._history = OffsetHistory()
 
     def count(self, client: Any) -> int | None:
         """The count, if it is time to record one."""
@@ -90,7 +92,9 @@ class ReplicaCounter:
         if now - self._counted_at < COUNT_REPLICAS_SECONDS:
             return None
         self._counted_at = now
-        in_sync = replicas_in_sync(client.info("replication"))
+        info = client.info("replication")
+        self._history.note(info["master_repl_offset"], now)
+        in_sync = replicas_in_sync(info, self._history, now)
         if in_sync == self._in_sync and now - self._recorded_at < REPEAT_SECONDS:
             return None
         self._in_sync, self._recorded_at = in_sync, now
@@ -212,13 +216,16 @@ def node_flags(reply: Any) -> list[tuple[str, str]]:
     return [(parts[1].partition("@")[0], parts[2]) for parts in lines if len(parts) > 2]
 
 
-def replicas_in_sync(info: Mapping[str, Any]) -> int:
-    """How many replicas are online and have reported lately."""
-    replicas = (value for name, value in info.items() if name.startswith("slave") and isinstance(value, dict))
-    return sum(
-        replica.get("state") == "online" and int(replica.get("lag", MAX_LAG_SECONDS + 1)) <= MAX_LAG_SECONDS
-        for replica in replicas
-    )
+def replicas_in_sync(info: Mapping[str, Any], history: OffsetHistory, now: float) -> int:
+    """How many replicas are online, have reported lately, and are not behind."""
+    count = 0
+    for name, replica in info.items():
+        if not name.startswith("slave") or not isinstance(replica, dict) or replica.get("state") != "online":
+            continue
+        silent_seconds = int(replica["lag"])
+        if max(silent_seconds, history.lag_seconds(int(replica["offset"]), now)) <= MAX_LAG_SECONDS:
+            count += 1
+    return count
 
 
 def main() -> None:

@@ -172,6 +172,15 @@ def _too_little_room(node: NodeState) -> int | None:
     return free if free is not None and free < max(MIB, needed) else None
 
 
+def _missing_files(facts: Facts, _problems: Sequence[Problem]) -> Found:
+    for node in facts.observation.nodes:
+        if node.info and node.missing_files:
+            text = f"{node.name} has its data only in memory, because files are gone: {', '.join(node.missing_files)}"
+            command = "BGREWRITEAOF" if node.info.persistence.aof_enabled else "BGSAVE"
+            save = Remedy.CLI(facts.stack, "--node", node.name, command, when="to save the data before anything restarts it")
+            yield PlainProblem(ProblemKind.PERSISTENCE, (node.name,), text), [save]
+
+
 def _lost_data(facts: Facts, _problems: Sequence[Problem]) -> Found:
     if lost := lost_shards(facts.observation, facts.inventory):
         problem, advice = loss_of(lost, facts.inventory, facts.may_have_backups)
@@ -369,6 +378,8 @@ PRECEDENCE = (
     Rule(_blocked, OF_SERVERS, stops_up=True),
     Rule(_full_disks, OF_SERVERS, stops_up=True),
     Rule(_missing_disks, OF_SERVERS, stops_up=True),
+    # Later advice may restart a node, which would lose what only its memory has.
+    Rule(_missing_files),
     # These decide which data counts. They come before all that `up` repairs, because it would refuse to choose a copy.
     Rule(site_causes.two_primaries),
     Rule(_lost_data, OF_SERVERS | {ProblemKind.CLOSED, ProblemKind.UNOWNED_SLOTS}, stops_up=True),

@@ -46,6 +46,8 @@ def describe_persistence(state: NodeState) -> str | None:
     kind = "aof" if kept.aof_enabled else "no aof"
     if kept.loading:
         return f"{kind}, loading"
+    if state.missing_files:
+        return f"{kind}, files missing"
     if not kept.is_ok:
         failed = "write" if not kept.aof_last_write_ok else "rewrite" if not kept.aof_last_rewrite_ok else "snapshot"
         return f"{kind}, {failed} failed"
@@ -65,6 +67,7 @@ def node_health(observation: Observation, inventory: Inventory, name: str) -> st
         (not node.reachable, "unreachable"),
         (node.loading, "loading"),
         (node.info is not None and not node.info.persistence.is_ok, "cannot persist"),
+        (bool(node.missing_files), "files missing"),
         (node.is_unplaced, "blank"),
         (node.is_primary and node.unconfirmed, "refuses writes"),
         (broken and link is not None and link.sync_in_progress, "synchronising"),

@@ -4,11 +4,19 @@ from collections.abc import Iterator
 
 from topologies.health.diagnosing.problem_kinds import ProblemKind
 from topologies.health.diagnosing.problem_types import PlainProblem, Problem, StackState
-from topologies.health.observing.observation import NodeState, Observation, SentinelView, declared_min_replicas
+from topologies.health.observing.observation import (
+    NodeState,
+    Observation,
+    SentinelView,
+    declared_min_replicas,
+    lag_bytes,
+    lag_limit,
+)
 from topologies.health.observing.shards import live_shards
 from topologies.servers.replies import SentinelEntry
 from topologies.spec.engine_versions import KEEP_STALE_VOTES
 from topologies.stack.inventory import Inventory
+from topologies.util.byte_sizes import format_bytes
 from topologies.util.plural import plural
 
 SILENT_SECONDS = 5
@@ -66,6 +74,20 @@ def _no_primary(data: list[NodeState], inventory: Inventory) -> Problem:
 
 
 def lagging_replicas(observation: Observation, inventory: Inventory) -> Iterator[Problem]:
+    """Replicas whose link is up, but which are not in sync."""
+    silent = list(_silent_replicas(observation, inventory))
+    yield from silent
+    for node in observation.nodes:
+        if not node.lag_seconds or node.lag_seconds <= lag_limit(inventory.declared):
+            continue
+        if any(problem.nodes[0] == node.name for problem in silent):
+            continue
+        lacking = format_bytes(lag_bytes(observation, inventory, node.name) or 0)
+        text = f"{node.name} is more than {int(node.lag_seconds)} s behind its primary, and a failover to it would lose {lacking}"
+        yield PlainProblem(ProblemKind.LAGGING, (node.name,), text)
+
+
+def _silent_replicas(observation: Observation, inventory: Inventory) -> Iterator[Problem]:
     """Replicas whose link looks up although nothing passes, as when packets are dropped. Servers notice after repl-timeout."""
     for primary in observation.nodes:
         for seen in primary.replication.replicas if primary.replication else ():

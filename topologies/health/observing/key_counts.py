@@ -29,10 +29,11 @@ def least_missing(primary: ServerInfo, replica: ServerInfo) -> int:
     return max(0, primary.keys - replica.keys - most_new_keys)
 
 
-def missing_keys(primary: Link, replica: Link) -> int:
+def missing_keys(primary: Link, replica: Link, *, may_mark: bool = True) -> int:
     """How many keys a replica certainly lacks. The number is exact if the primary takes no writes and the replica has all.
 
     An exact number is noted on the replica, because under load the next look may not get two samples with one offset.
+    Only `admin` `may_mark` it.
     """
     bounds = []
     for _ in range(SAMPLES):
@@ -40,7 +41,7 @@ def missing_keys(primary: Link, replica: Link) -> int:
         source = _served_keys(primary)
         missing = least_missing(source, copy)
         if source.replication.offset == copy.replication.offset:
-            if missing:
+            if missing and may_mark:
                 mark_incomplete(replica, missing)
             return missing
         bounds.append(missing)
@@ -56,7 +57,7 @@ def _served_keys(primary: Link) -> ServerInfo:
     return replace(info, keys=info.keys - max(0, listed - int(str(served))))
 
 
-def with_missing_keys(fleet: Fleet, observation: Observation, inventory: Inventory) -> Observation:
+def with_missing_keys(fleet: Fleet, observation: Observation, inventory: Inventory, *, may_mark: bool = True) -> Observation:
     """Set `missing_keys` of the replicas. Only those that have reported fewer keys than their primary are asked again."""
     suspects: dict[str, list[str]] = {}
     for replica, primary in _with_fewer_keys(observation, inventory):
@@ -65,7 +66,7 @@ def with_missing_keys(fleet: Fleet, observation: Observation, inventory: Invento
         return observation
 
     def compare(primary: Link) -> dict[str, int]:
-        return {name: missing_keys(primary, fleet.links[name]) for name in suspects[primary.node.name]}
+        return {name: missing_keys(primary, fleet.links[name], may_mark=may_mark) for name in suspects[primary.node.name]}
 
     missing: dict[str, int] = {}
     for answer in fleet.each(compare, suspects).values():

@@ -41,6 +41,7 @@ from topologies.util import real_time as time
 
 if TYPE_CHECKING:
     from topologies.docker.volumes.node_volumes import Volume
+    from topologies.spec.fields.stack import Spec
 
 OBSERVE_SECONDS = 4.0
 """Timeout for one observation: more than the connect and command timeouts together."""
@@ -61,12 +62,22 @@ AWAITING_MARKS = NOBODY_HAS - 1
 STANDBY_LAG_SECONDS = 10
 """Maximum lag of a healthy standby behind the other site."""
 
+REPLICA_LAG_SECONDS = 10
+"""Maximum lag of a healthy replica, unless the spec has a lower lag limit."""
+
 INFO_SECTIONS = ("server", "memory", "persistence", "replication", "errorstats", "keyspace")
 
 
 def declared_min_replicas(inventory: Inventory) -> str:
     """The number of replicas that a confirmed primary requires."""
     return inventory.parameters["data"].get(MIN_REPLICAS, "0")
+
+
+def lag_limit(spec: "Spec") -> int:
+    """For how many seconds a replica may be behind, and still count as in sync."""
+    if not spec.replication.min_replicas_to_write:
+        return REPLICA_LAG_SECONDS
+    return min(spec.replication.max_lag_seconds, REPLICA_LAG_SECONDS)
 
 
 @dataclass(frozen=True)
@@ -137,7 +148,8 @@ class NodeState:
     `was_dropped`: the connection was accepted, and then ended. `timed_out`: it did not answer in time. `refuses_login`: a
     `foreign` server that rejects the stack's password, so it may also be the node itself, with changed users.
     `missing_keys`: how many keys of its primary a replica lacks at least, by the mark in its `title` or by `with_missing_keys`.
-    `awaits_marks`: see AWAITING_MARKS.
+    `awaits_marks`: see AWAITING_MARKS. `lag_seconds`: how far a replica is behind at least, if `with_lags` has measured it.
+    `missing_files`: the files that a restart needs and that are gone, if `with_missing_files` has looked.
     """
 
     name: str
@@ -160,6 +172,8 @@ class NodeState:
     title: str = ""
     missing_keys: int = 0
     awaits_marks: bool = False
+    lag_seconds: float | None = None
+    missing_files: tuple[str, ...] = ()
 
     @property
     def reachable(self) -> bool:
@@ -316,10 +330,15 @@ def observe_stack(access: Access, seconds: float = OBSERVE_SECONDS, timeouts: Ti
         return observe_fleet(fleet, access.inventory, seconds)
 
 
-def observe_fleet(fleet: Fleet, inventory: Inventory, seconds: float = OBSERVE_SECONDS) -> Observation:
-    """Query every node of a fleet once, on its open connections."""
+def observe_fleet(
+    fleet: Fleet, inventory: Inventory, seconds: float = OBSERVE_SECONDS, *, reads_parameters: bool = True
+) -> Observation:
+    """Query every node of a fleet once, on its open connections.
+
+    Only `admin` may read parameters. Without them, the login proves a node's identity, and what they tell has its default.
+    """
     started, at = time.perf_counter(), time.time()
-    answers = fleet.each(lambda link: _ask_node(link, inventory), seconds=seconds)
+    answers = fleet.each(lambda link: _ask_node(link, inventory, reads_parameters), seconds=seconds)
     return Observation(
         stack=inventory.stack,
         topology=inventory.topology,
@@ -350,7 +369,7 @@ def _without_false_standby(server: ServerInfo, login: str) -> ServerInfo:
     return server
 
 
-def _ask_node(link: Link, inventory: Inventory) -> NodeState:
+def _ask_node(link: Link, inventory: Inventory, reads_parameters: bool) -> NodeState:
     if link.node.is_sentinel:
         service = inventory.sentinel.service if inventory.sentinel else ""
         return NodeState(link.node.name, sentinel=_ask_sentinel(link, service), certificate=link.certificate)
@@ -360,11 +379,11 @@ def _ask_node(link: Link, inventory: Inventory) -> NodeState:
         commands += [["CLUSTER", "MYID"], ["CLUSTER", "NODES"], ["CLUSTER", "INFO"]]
     if inventory.topology == "sentinel":
         commands[0] += [PRIORITY]
-    config, info, *cluster = link.try_all(commands)
-    parameters = pairs(worked(config))
+    replies = link.try_all(commands if reads_parameters else commands[1:])
+    parameters = pairs(worked(replies.pop(0))) if reads_parameters else {}
+    info, *cluster = replies
     title = str(parameters.get(IDENTITY_PARAMETER, ""))
-    problem = identity_problem(inventory.stack, link.node, title)
-    if problem:
+    if reads_parameters and (problem := identity_problem(inventory.stack, link.node, title)):
         raise NotOurs(problem)
     view = None
     if cluster and not any(isinstance(part, Refused) for part in cluster):  # refused while it loads its data

@@ -10,11 +10,12 @@ from topologies.errors import CheckFailed, NotOurs, ToolkitError, Unreachable
 from topologies.health.diagnosing.diagnosis import diagnose_servers
 from topologies.health.diagnosing.problem_kinds import ProblemKind
 from topologies.health.diagnosing.problems import shape_problems
-from topologies.health.gather import try_writes, with_ages
+from topologies.health.gather import with_ages
 from topologies.health.observing.data_work import DataWork, SlowAnswers, is_copying
 from topologies.health.observing.drift import settings_drift
 from topologies.health.observing.key_counts import with_missing_keys
 from topologies.health.observing.observation import Observation, observe_fleet
+from topologies.health.observing.trial_writes import try_writes
 from topologies.operations.converge.actions import CONFIRMED, Action, Addresses, Decision, Overdue, Wait, act, decision
 from topologies.operations.converge.closed_nodes import align_replicas
 from topologies.operations.converge.cluster import decide_cluster

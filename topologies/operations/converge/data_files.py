@@ -7,8 +7,9 @@ from typing import Any
 
 from topologies.docker.containers.node_containers import Containers, run_script
 from topologies.errors import ToolkitError
+from topologies.health.observing.missing_files import with_missing_files
 from topologies.health.observing.observation import Observation, observe_fleet
-from topologies.operations.saving import save_snapshot
+from topologies.operations.saving import save_anew, save_snapshot
 from topologies.servers.node_connections import Fleet, Link
 from topologies.stack.inventory import Inventory, NodeEntry
 
@@ -29,8 +30,13 @@ def save_changes(fleet: Fleet, inventory: Inventory, observation: Observation, n
     """Let those of the nodes `names` write a snapshot that have changes in memory alone; returns how the stack is after that.
 
     They also save when they stop; but on a full disk that fails, and Docker kills them after the stop timeout. A
-    server whose append-only file was switched off by hand also notes that: its next start would load the outdated file.
+    server whose append-only file was switched off by hand also notes that: its next start would load the outdated file. A
+    server whose files are gone writes them again, because it would not start without them.
     """
+    for node in with_missing_files(observation, inventory, names).nodes:
+        if node.missing_files:
+            fleet.links[node.name].ensure_ours()
+            save_anew(fleet.links[node.name])
     due = [name for name in names if _has_unsaved_changes(observation, name) or _has_left_its_log(observation, inventory, name)]
     if not due:
         return observation

@@ -34,6 +34,7 @@ from topologies.drills.load.process_settings import ClientSettings, DataNode, La
 from topologies.drills.load.requests import classify, error_name, last_request, track_requests
 from topologies.drills.load.role_watcher import VIEW_LINES_PER_SECOND, node_flags, period_seconds, replicas_in_sync, view_turns
 from topologies.errors import UsageError
+from topologies.servers.offset_history import OffsetHistory
 
 SETTINGS = ClientSettings("r1", "cluster", (DataNode("node-1-1", "10.0.0.1", 6379),), "app", "secret-word", read_every=0)
 SMALLER = "ERR The ID specified in XADD is equal or smaller than the target stream top item"
@@ -568,14 +569,18 @@ def test_flags_are_read_from_text_and_from_parsed_answers() -> None:
     assert node_flags({"10.0.0.2:6379@16379": {"flags": "master,fail"}}) == [("10.0.0.2:6379", "master,fail")]
 
 
-def test_only_replicas_that_are_online_and_reported_lately_are_in_sync() -> None:
+def test_only_replicas_that_are_online_reported_lately_and_are_not_behind_are_in_sync() -> None:
     info = {
-        "role": "master", "connected_slaves": 3,
-        "slave0": {"ip": "a", "state": "online", "lag": 1},
-        "slave1": {"ip": "b", "state": "online", "lag": 30},
-        "slave2": {"ip": "c", "state": "wait_bgsave", "lag": 0},
+        "role": "master", "connected_slaves": 4,
+        "slave0": {"ip": "a", "state": "online", "offset": 500, "lag": 1},
+        "slave1": {"ip": "b", "state": "online", "offset": 500, "lag": 30},
+        "slave2": {"ip": "c", "state": "wait_bgsave", "offset": 0, "lag": 0},
+        "slave3": {"ip": "d", "state": "online", "offset": 499, "lag": 0},
     }  # fmt: skip
-    assert replicas_in_sync(info) == 1
+    history = OffsetHistory()
+    history.note(500, now=10)
+    assert replicas_in_sync(info, history, now=11) == 2
+    assert replicas_in_sync(info, history, now=13) == 1
 
 
 def test_a_load_says_in_one_line_what_it_is() -> None:
