@@ -133,7 +133,7 @@ DASHBOARDS = {
                 ),
             ),
             "Replication": (
-                Panel("Silence of each replica", {f"redis_connected_slave_lag_seconds{{{OWN}}}": "{{slave_ip}}"}, "s"),
+                Panel("Silence of each replica", {f"redis_replica_lag_seconds{{{OWN}}}": "{{slave_ip}}"}, "s"),
                 Panel(
                     "Behind the primary",
                     {

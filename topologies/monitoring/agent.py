@@ -20,6 +20,7 @@ from urllib.parse import parse_qs, urlsplit
 
 from topologies.monitoring import image, networking, programs
 from topologies.monitoring.deliveries import Deliveries
+from topologies.monitoring.diagnoses import Diagnoses
 from topologies.monitoring.exposition import metrics_server
 from topologies.monitoring.info_metrics import exporter_has_failed, metrics_from_info
 from topologies.monitoring.local_http import fetch
@@ -65,6 +66,7 @@ class Agent:
         self._programs: dict[str, subprocess.Popen[str]] = {}
         self._seen: object = None
         self._roles = Roles()
+        self._diagnoses = Diagnoses()
         self._deliveries = Deliveries(image.HOME / image.ALERTS / "deliveries.json")
         self._open_alerts = OpenAlerts(
             image.HOME / image.ALERTS / "open-alerts.json", partial(fetch, ALERTMANAGER, "/api/v2/alerts")
@@ -96,6 +98,7 @@ class Agent:
         programs.write_files(stacks)
         self._stacks = stacks
         self._roles.watch(programs.servers(stacks))
+        self._diagnoses.watch(stacks)
         self._deliveries.watch(programs.receivers(stacks))
         if self._programs:
             self._reload()
@@ -104,7 +107,7 @@ class Agent:
         Thread(target=self._read_log, args=(alertmanager,), daemon=True).start()
         self._programs = {
             "alertmanager": alertmanager,
-            "exporter": subprocess.Popen(programs.EXPORTER, text=True),
+            "exporter": subprocess.Popen(programs.EXPORTER, text=True, env=os.environ | programs.EXPORTER_ENVIRONMENT),
             "prometheus": subprocess.Popen(programs.prometheus(self._prometheus[0]), text=True),
         }
 
@@ -117,6 +120,7 @@ class Agent:
     def _read_log(self, alertmanager: subprocess.Popen[str]) -> None:
         try:
             for line in alertmanager.stderr or ():
+                self._open_alerts.note_activity()
                 if shown := self._deliveries.read(line):
                     print(shown, file=sys.stderr, flush=True)
         finally:
@@ -136,6 +140,8 @@ class Agent:
             return self._scrape(path, parameters.get("target", ""))
         if request.path in ("/api/v1/query", "/api/v1/query_range"):  # Commands do not know at which address Prometheus listens.
             return fetch(self._prometheus, path)
+        if request.path == "/diagnosis":
+            return self._diagnoses.metrics(parameters.get("stack", ""))
         if request.path == "/state":
             return json.dumps(self._state(parameters.get("stack", "")))
         return self._roles.ask() + stack_metrics(self._stacks) + "".join(self._deliveries.metrics())

@@ -13,8 +13,9 @@ from string import Template
 from typing import Any, Literal
 
 from topologies.endpoint.bounds import ENDPOINT_MARGIN
-from topologies.health.observing.observation import STANDBY_LAG_SECONDS
+from topologies.health.observing.observation import STANDBY_LAG_SECONDS, lag_limit
 from topologies.monitoring import runbook
+from topologies.monitoring.problem_alerts import ANY_PROBLEM
 from topologies.monitoring.receivers import HEARTBEAT
 from topologies.spec.checks.standby import can_be_site
 from topologies.spec.default_objectives import objectives_of, policy_of
@@ -29,7 +30,6 @@ COPY_BYTES_PER_SECOND = 50 * MIB
 """The lowest expected speed of a full sync."""
 DISK_RESERVE_BYTES = 1024 * MIB
 """What has to be free on the disk on top of the room for new snapshots."""
-DEFAULT_LAG_SECONDS = 10
 DEFAULT_DETECTION_SECONDS = 5
 """The assumed minimum time to detect a failed primary where failover is manual."""
 PLANNED_PART = 0.6
@@ -42,10 +42,12 @@ STATUS = "redis-topologies status --stack $stack"
 UP = "redis-topologies up --stack $stack"
 LABELS = ("node", "shard", "docker_host", "err", "slave_ip", "cause", "job", "receiver")
 """Labels of the firing series that an alert's texts may use."""
-AGENT_METRICS = ("redis_disk_", "redis_certificate_", "redis_alert_", "redis_endpoint_")
+AGENT_METRICS = ("redis_disk_", "redis_certificate_", "redis_alert_", "redis_endpoint_", "redis_stack_problem")
 """Prefixes of metrics that only the monitoring container has."""
 NODE_UNSEEN = 'and on (stack, node) (up{$own, job="redis"} unless on (stack, node) redis_uptime_in_seconds{$own})'
 """Selects the alerts of nodes that belong to the stack and deliver no metrics."""
+UNDIAGNOSED = 'unless on (stack) up{$own, job="diagnosis"} == 1'
+"""The same for alerts that follow from the diagnosis of a stack."""
 UNSEEN_VALUE = -1.0
 """The value of an alert that goes on firing only because its metrics are missing."""
 
@@ -141,6 +143,21 @@ BACKUP_REASONS = (
     "{{else}}the backup agent does not answer{{end}}"
 )
 """A template for the summary. As a label, a reason that names an age would start a new alert every minute."""
+PROBLEM_REASON = (
+    "{{with query (printf `redis_stack_problem{$own, problem=%q}` $$labels.problem)}}{{(first .).Labels.reason}}"
+    "{{else}}{{$$labels.problem}}{{end}}"
+)
+"""The same for the sentence with which `status` reports a problem."""
+UNREPORTED_PROBLEMS = f"""\
+group by (stack, problem) (redis_stack_problem{{$own}})
+unless on (stack, problem) (
+  redis_stack_problem{{$own}} and on (stack, alert)
+  label_replace(ALERTS{{$own, alertname!="{ANY_PROBLEM}"}}, "alert", "$$1", "alertname", "(.+)")
+)"""
+"""The causes that the diagnosis finds, and for which no alert of their own is pending or fires."""
+COUNTED_MEMORY = """\
+(redis_memory_used_bytes{$own} - redis_mem_not_counted_for_eviction_bytes{$own} or redis_memory_used_bytes{$own})"""
+"""What a server compares with maxmemory: not the buffers of a replica that is behind."""
 
 ALERTS = (
     Alert(
@@ -163,6 +180,10 @@ unless on (stack, shard) redis_node_role{$own, role="primary"}""",
         during="restore", unseen="",
     ),
     Alert(
+        "RedisSplitBrain", 'group by (stack, problem) (redis_stack_problem{$own, alert="RedisSplitBrain"})', "45", "critical",
+        "stack $stack has a split brain: $reason", during="restore|up|reshard|repair", unseen=UNDIAGNOSED,
+    ),
+    Alert(
         "RedisEndpointDown",
         'max_over_time(redis_endpoint_up{$own}[5s]) == 0 and on (stack) redis_node_role{$own, role="primary"}', "15", "critical",
         "$node of stack $stack does not lead to the primary, so applications that use it cannot write",
@@ -182,12 +203,13 @@ and on (stack, shard) (
         "0", "warning", "the primary of shard $shard of stack $stack failed, and $node has replaced it",
         applies=has_replicas, shown_for="5m", during="restore", unseen="",
     ),
-    # The node's start script sends the commands that this alert and RedisKeptFiles count (topologies/node/kept_files.sh).
+    # The node's start script sends the commands that this alert, RedisKeptFiles and RedisDataFilesMissing count
+    # (topologies/node/kept_files.sh).
     Alert(
         "RedisNodeCrashed",
         """\
 redis_uptime_in_seconds{$own} < 120
-and on (stack, node) redis_commands_total{$own, cmd="latency|help"} > 0""",
+and on (stack, node) (redis_commands_total{$own, cmd="latency|help"} > 0 or redis_node_started_after_crash{$own})""",
         "0", "warning", "$node of stack $stack has crashed or was killed, and has started again",
         "redis-topologies logs $node --stack $stack", shown_for="4m", unseen="",
     ),
@@ -219,9 +241,9 @@ and on (stack, shard) avg_over_time(redis_node_link_up{$own}[1m]) < 0.75""",
         applies=has_replicas, during="restore",
     ),
     Alert(
-        "RedisReplicationLag", "redis_connected_slave_lag_seconds{$own} > $lag", "15", "warning",
+        "RedisReplicationLag", "max_over_time(redis_replica_lag_seconds{$own}[5s]) > $lag", "15", "warning",
         "the replica at $slave_ip of stack $stack is $value s behind; a failover to it would lose these writes",
-        applies=has_replicas,
+        applies=has_replicas, during="restore|up",
     ),
     Alert(
         "RedisStandbyLag",
@@ -232,9 +254,17 @@ or max_over_time(redis_node_standby_lag_seconds{$own}[5s])
         "30", "critical", "$node of standby $stack is $value s behind the other site; a forced promotion would lose these writes",
         applies=can_be_site,
     ),
+    # A sentinel that is down or watches nothing has no series. Those of a standby watch nothing.
     Alert(
-        "RedisSentinelsWithoutQuorum", "redis_sentinel_master_ckquorum_status{$own} == 0", "30", "critical",
-        "the sentinels of stack $stack have no quorum, so a failed primary would not be replaced",
+        "RedisSentinelsWithoutQuorum",
+        """\
+redis_sentinel_master_ckquorum_status{$own} == 0
+or (
+  group by (stack) (redis_node_role{$own, role="primary"}) and on (stack) up{$own, job="redis", kind="sentinel"} == 1
+  unless on (stack) redis_sentinel_master_ckquorum_status{$own}
+  unless on (stack) (redis_node_obstacle{$own, kind="sentinel"} or redis_operation{$own, operation=~"up|restore"})
+)""",
+        "30", "critical", "the sentinels of stack $stack have no quorum, so a failed primary would not be replaced",
         applies=lambda spec: spec.topology == "sentinel",
     ),
     Alert(
@@ -255,6 +285,10 @@ or on (stack, node) label_replace({UNCOUNTED_REFUSALS}
         "$refused", "critical", "$node of stack $stack has refused writes with $err for $refused s",
     ),
     Alert(
+        "RedisWritesPaused", 'group by (stack, problem) (redis_stack_problem{$own, alert="RedisWritesPaused"})', "45", "critical",
+        "writes to stack $stack hang: $reason", during="restore", unseen=UNDIAGNOSED,
+    ),
+    Alert(
         "RedisScriptBlocks", 'max_over_time(redis_node_obstacle{$own, cause="script"}[15s])', "0", "critical",
         "$node of stack $stack serves nobody, because a script does not end",
     ),
@@ -266,7 +300,7 @@ or on (stack, node) label_replace({UNCOUNTED_REFUSALS}
     # A cache is always full: with eviction that is normal.
     Alert(
         "RedisMemoryAlmostFull",
-        "redis_memory_used_bytes{$own} / (redis_memory_max_bytes{$own} > 0) > 0.9", "30", "critical",
+        f"{COUNTED_MEMORY} / (redis_memory_max_bytes{{$own}} > 0) > 0.9", "30", "critical",
         "the memory of $node of stack $stack is full to {{$$value | humanizePercentage}}; a full server refuses writes",
         "redis-topologies advise --stack $stack", evicts_nothing,
     ),
@@ -285,12 +319,14 @@ and deriv(redis_memory_used_bytes{$own}[1m]) > 0""",
         "$node of stack $stack has deleted keys because its memory is full, although its spec says noeviction",
         "redis-topologies drift --stack $stack", evicts_nothing,
     ),
+    # A replica turns its append-only file off while it loads a copy.
     Alert(
         "RedisNotAsDeclared",
         """\
 redis_memory_max_bytes{$own, kind="data"} != $maxmemory
-or redis_instance_info{$own, kind="data", maxmemory_policy!="$eviction"}""",
-        "120", "warning", "$node of stack $stack has another memory limit or eviction policy than its spec",
+or redis_instance_info{$own, kind="data", maxmemory_policy!="$eviction"}
+or (redis_aof_enabled{$own, kind="data"} != $appendonly unless on (stack, node) redis_node_link_up{$own} == 0)""",
+        "120", "warning", "$node of stack $stack has another memory limit, eviction policy or persistence than its spec",
         "redis-topologies drift --stack $stack", during="restore|up",
     ),
     # The links of the cluster bus count against maxclients, too.
@@ -324,6 +360,10 @@ or redis_aof_last_write_status{$own} == 0
 or redis_aof_last_bgrewrite_status{$own} == 0""",
         "30", "critical", "$node of stack $stack cannot write its data to disk; a restart would lose it",
         "docker logs --tail 20 redis-$stack-$node",
+    ),
+    Alert(
+        "RedisDataFilesMissing", 'increase(redis_commands_total{$own, cmd="client|help"}[45s]) > 0', "60", "critical",
+        "the data files of $node of stack $stack are gone; a restart would lose its data", during="restore",
     ),
     # A full disk may have ended the nodes, whose memory is then unknown.
     Alert(
@@ -367,6 +407,10 @@ or increase(redis_client_output_buffer_limit_disconnections_total{$own}[1m]) > 0
         "$node of stack $stack has disconnected a client that read its replies too slowly",
     ),
     Alert(
+        ANY_PROBLEM, UNREPORTED_PROBLEMS, "120", "warning", "stack $stack has a problem: $reason",
+        during="restore|up|reshard|repair", unseen=UNDIAGNOSED,
+    ),
+    Alert(
         "RedisMonitoringLockedOut", 'redis_node_obstacle{$own, cause=~"login|certificate"}', "30", "warning",
         "monitoring cannot connect to $node of stack $stack: the $cause is not accepted", during="restore|up",
         unseen="",
@@ -377,6 +421,7 @@ or increase(redis_client_output_buffer_limit_disconnections_total{$own}[1m]) > 0
         """\
 label_replace(absent(redis_node_up{$own}), "job", "roles", "", "")
 or group by (stack, job) (up{$own, job="redis"} == 0 and on (stack, node) redis_node_up{$own} == 1)
+or group by (stack, job) (up{$own, job="diagnosis"} == 0)
 or group by (stack, job, docker_host) (up{$own, job="disks"} == 0 and on (stack, docker_host) redis_node_up{$own} == 1)""",
         "60", "warning", "the metrics of job $job of stack $stack are missing, so alerts that need them cannot come", UP,
         unseen="",
@@ -402,10 +447,11 @@ def limits(spec: Spec) -> dict[str, str]:
         "recent_overlap": 2 * overlap + 2,
         "recent": 2 * planned + 2,  # not longer, else two planned changes in a row look like a failure
         "refused": max(30, outage),
-        "lag": spec.replication.max_lag_seconds if spec.replication.min_replicas_to_write else DEFAULT_LAG_SECONDS,
+        "lag": lag_limit(spec),
         "standby_lag": STANDBY_LAG_SECONDS,
         "maxmemory": spec.memory.maxmemory,
         "eviction": spec.memory.eviction,
+        "appendonly": int(spec.persistence.policy in ("aof", "both")),
         "disk": DISK_RESERVE_BYTES,
         "host": "host {{$labels.docker_host}}" if spec.hosts else "the Docker host",
         "writes": WRITES,
@@ -462,7 +508,8 @@ def _heartbeat(stack: str) -> dict[str, Any]:
 
 def _rule(alert: Alert, known: dict[str, str], serves_runbook: bool) -> dict[str, Any]:
     shown = known | {name: f"{{{{$labels.{name}}}}}" for name in LABELS} | {"value": "{{$value}}"}
-    summary = _filled(alert.meaning, shown | {"backup_reasons": _filled(BACKUP_REASONS, known)})
+    reasons = {"backup_reasons": _filled(BACKUP_REASONS, known), "reason": _filled(PROBLEM_REASON, known)}
+    summary = _filled(alert.meaning, shown | reasons)
     if alert.unseen:
         subject = f"{{{{with $labels.node}}}}{{{{.}}}} of {{{{end}}}}stack {known['stack']}"
         unknown = f"{subject} delivers no metrics, so the cause of {alert.name} may still be there"

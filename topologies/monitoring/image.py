@@ -15,8 +15,8 @@ AGENT_PORT = 29386
 ALERTMANAGER_PORT = 29387
 PORTS = (PROMETHEUS_PORT, EXPORTER_PORT, AGENT_PORT, ALERTMANAGER_PORT)
 PAGE_ADDRESS = f"http://{LOOPBACK}:{PROMETHEUS_PORT}/user/"
-HELPER_JOBS = ("backups", "disks")
-"""Scrape jobs for helper containers. A stack's file lists their targets under these names."""
+HELPER_JOBS = ("backups", "disks", "diagnosis")
+"""Scrape jobs for helper containers, and for the agent's diagnosis. A stack's file lists their targets under these names."""
 
 HOME = Path("/var/lib/prometheus")
 """Where the volume is mounted. Its folders are those below; only USER can read them."""

@@ -4,7 +4,6 @@ A server that has `maxclients` connections, an expired certificate or a changed 
 """
 
 import logging
-import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from threading import Lock
@@ -16,6 +15,7 @@ from redis.exceptions import RedisError, ResponseError
 
 from topologies.health.observing.obstacles import Obstacle, drops_connections, obstacle_in
 from topologies.servers.connect import new_connection
+from topologies.servers.replies import info_fields
 from topologies.servers.server_connection import is_drop
 from topologies.servers.timeouts import ROLE_WATCHER_TIMEOUTS
 from topologies.servers.tls_handshake import ServedCertificate, certificate_on
@@ -25,6 +25,8 @@ TIMEOUTS = replace(ROLE_WATCHER_TIMEOUTS, command_seconds=10.0)
 TURN_SECONDS = 1.0
 RENEW_SECONDS = 300
 """How old the knowledge of a certificate may be: servers show it when a connection is opened."""
+AFTER_CRASH = "/after-crash/"
+"""In the path of a sentinel's configuration file if its last run had no clean stop (topologies/node/sentinel.sh)."""
 RETRY_SECONDS = 5
 """Between attempts to open a second connection to a server that has refused one."""
 
@@ -33,12 +35,13 @@ log = logging.getLogger(__name__)
 
 @dataclass(frozen=True)
 class Server:
-    """A server to ask, and the labels of its series."""
+    """A server to ask, the labels of its series, and the addresses of all nodes of its stack."""
 
     url: str
     password: str = field(repr=False)
     ca: str
     labels: Mapping[str, str] = field(hash=False)
+    peers: frozenset[str] = frozenset()
 
 
 class LastingConnection:
@@ -49,6 +52,8 @@ class LastingConnection:
         self.certificate: ServedCertificate | None = None
         self.started_at: int | None = None
         """The Unix time at which the server that answered last had started."""
+        self.has_crashed = False
+        """Whether that server is a sentinel that was started after a crash."""
         self._connection: Any = None
         self._turn = Lock()
         self._renew_at = 0.0
@@ -80,8 +85,10 @@ class LastingConnection:
             with self._turn:
                 self.close()
                 self._connection = opened
-            if uptime := re.search(r"^uptime_in_seconds:(\d+)", str(self.ask("INFO", "server")), re.MULTILINE):
-                self.started_at = int(time()) - int(uptime[1])
+            fields = info_fields(str(self.ask("INFO", "server")))
+            if "uptime_in_seconds" in fields:
+                self.started_at = int(time()) - int(fields["uptime_in_seconds"])
+                self.has_crashed = AFTER_CRASH in fields.get("config_file", "")
 
     def doubt(self) -> None:
         """Another client could not connect: find out why with the next renewal."""

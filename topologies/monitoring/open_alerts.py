@@ -19,6 +19,8 @@ RAISE_AGAIN_SECONDS = 120
 """For Prometheus to start, scrape a few times and evaluate, on top of the time for which a rule's condition must hold."""
 ENDED_KEPT = timedelta(minutes=5)
 """The news of an alert's end may still be waiting for its group's turn, or for a receiver."""
+QUIET_CALLS = 5
+"""After so many calls without activity and without an alert, Alertmanager is not asked: that is most of its idle CPU time."""
 FIELDS = ("labels", "annotations", "startsAt")
 
 log = logging.getLogger(__name__)
@@ -30,6 +32,7 @@ class OpenAlerts:
     def __init__(self, file: Path, request: Callable[[str, str], str]) -> None:
         self._file, self._request = file, request
         self._is_handed_back = False
+        self._quiet_calls = 0
         self._saved: list[dict[str, Any]] = []
         """As Alertmanager takes them; those that have ended have `endsAt`."""
         try:
@@ -37,8 +40,15 @@ class OpenAlerts:
         except (OSError, ValueError) as error:
             log.info("no saved alerts: %s", error)
 
+    def note_activity(self) -> None:
+        """Alertmanager has logged something, as it does for each alert that it gets."""
+        self._quiet_calls = 0
+
     def follow(self, stacks: Stacks, now: datetime) -> None:
         """Hand the saved alerts back once, and from then on save every change. After a failure, the next call tries again."""
+        self._quiet_calls += 1
+        if self._quiet_calls > QUIET_CALLS and not self._saved:
+            return
         try:
             if not self._is_handed_back and self._saved:
                 self._request("POST", json.dumps([{"endsAt": _deadline(alert, stacks, now), **alert} for alert in self._saved]))

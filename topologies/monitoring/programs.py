@@ -31,6 +31,8 @@ EXPORTER = (
     "-exclude-latency-histogram-metrics", "-connection-timeout=2s",
     f"-web.listen-address={image.LOOPBACK}:{image.EXPORTER_PORT}",
 )  # fmt: skip
+EXPORTER_ENVIRONMENT = {"GOGC": "400"}
+"""Its heap is so small that it would collect garbage in most scrapes."""
 ALERTMANAGER = (
     "prometheus-alertmanager", f"--config.file={RUN}/alertmanager.json", f"--storage.path={image.HOME}/{image.ALERTS}",
     "--cluster.listen-address=", f"--web.listen-address={image.LOOPBACK}:{image.ALERTMANAGER_PORT}",
@@ -66,11 +68,15 @@ def published_address() -> str:
 def servers(stacks: Stacks) -> list[Server]:
     """Every server of every stack."""
     return [
-        Server(target, stack["password"], stack["ca"], entry["labels"])
+        Server(target, stack["password"], stack["ca"], entry["labels"], _node_addresses(stack))
         for stack in stacks.values()
         for entry in (*stack["targets"], *stack.get("endpoints", ()))
         for target in entry["targets"]
     ]
+
+
+def _node_addresses(stack: Mapping[str, Any]) -> frozenset[str]:
+    return frozenset(node["address"] for node in stack.get("inventory", {}).get("nodes", ()))
 
 
 def receivers(stacks: Stacks) -> list[Receiver]:

@@ -84,7 +84,8 @@ def _email(mail: Email) -> dict[str, Any]:
     login = {"auth_username": mail.username, "auth_password": mail.password or ""} if mail.username else {}
     is_local = mail.server.startswith(("localhost:", "127."))  # such a relay usually has no certificate
     trust = {"tls_config": {"ca": mail.ca}} if mail.ca else {}
-    return {"to": mail.to, "from": mail.sender, "smarthost": mail.server, "require_tls": not is_local, **login, **trust}
+    route = {"to": mail.to, "from": mail.sender, "smarthost": mail.server}
+    return {**route, "require_tls": not is_local, "send_resolved": True, **login, **trust}
 
 
 def _revealed(value: Any) -> Any:

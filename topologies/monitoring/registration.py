@@ -9,7 +9,7 @@ from topologies.monitoring.alerts import rules
 from topologies.monitoring.image import AUTHORITY_NOTICE, ELSEWHERE
 from topologies.monitoring.networking import MACHINE
 from topologies.monitoring.receivers import receiver_block
-from topologies.monitoring.targets import USER, backup_targets, disk_targets, endpoint_targets, scrape_targets
+from topologies.monitoring.targets import USER, backup_targets, diagnosis_targets, disk_targets, endpoint_targets, scrape_targets
 from topologies.operations.rotation.authority import authority_term
 from topologies.spec.fields.monitoring import MonitoringSettings
 from topologies.stack.inventory import Inventory
@@ -23,6 +23,8 @@ def registration(outputs: Mapping[str, Any], passwords: Mapping[str, str], setti
         "endpoints": endpoint_targets(inventory),
         "backups": backup_targets(inventory),
         "disks": disk_targets(inventory),
+        "diagnosis": diagnosis_targets(inventory),
+        "inventory": inventory.model_dump(mode="json", exclude={"logins"}),
         "info": {"topology": inventory.topology, "engine": f"{inventory.engine.name} {inventory.engine.version}"},
         "password": passwords[USER],
         ELSEWHERE: inventory.is_on_hosts,

@@ -7,6 +7,7 @@ within a second.
 from collections.abc import Iterable, Iterator, Mapping
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from threading import Lock
+from time import monotonic
 from typing import Any
 
 from topologies.errors import ToolkitError
@@ -14,6 +15,7 @@ from topologies.health.observing.obstacles import Obstacle
 from topologies.monitoring.exposition import label_text
 from topologies.monitoring.lasting_connection import LastingConnection, Server
 from topologies.security.certificate_lifetimes import alarm_time
+from topologies.servers.offset_history import OffsetHistory
 from topologies.servers.replies import Replication, role, server_info
 from topologies.servers.tls_handshake import ServedCertificate
 from topologies.spec.ports_and_subnets import DATA_PORT
@@ -31,6 +33,7 @@ class Roles:
         self._pool = ThreadPoolExecutor(MOST_THREADS)
         self._connections: dict[Server, LastingConnection] = {}
         self._questions: dict[Server, Future[Any]] = {}
+        self._histories: dict[Server, OffsetHistory] = {}
         self._asking = Lock()
 
     def watch(self, servers: Iterable[Server]) -> None:
@@ -40,6 +43,7 @@ class Roles:
             self._connections = {server: before.get(server) or LastingConnection(server) for server in servers}
             for server in before.keys() - self._connections.keys():
                 self._close_when_idle(before[server])
+                self._histories.pop(server, None)
 
     def _close_when_idle(self, connection: LastingConnection) -> None:
         if question := self._questions.pop(connection.server, None):
@@ -56,13 +60,31 @@ class Roles:
                     self._questions[server] = self._pool.submit(_role_reply, connection)
             answered, _ = wait(self._questions.values(), ANSWER_SECONDS)
             replies = {server: question.result() for server, question in self._questions.items() if question in answered}
-            return "".join(
-                line
-                for server, connection in self._connections.items()
-                for line in metrics(
-                    server.labels, replies.get(server), connection.certificate, connection.obstacle, connection.started_at
-                )
-            )
+            lines: list[str] = []
+            for server, connection in self._connections.items():
+                reply = replies.get(server)
+                lines += metrics(server.labels, reply, connection.certificate, connection.obstacle, connection.started_at)
+                if connection.has_crashed:
+                    lines.append(f"redis_node_started_after_crash{{{label_text(server.labels)}}} 1\n")
+                if server.labels["kind"] == "data" and reply is not None:
+                    lines += self._lags(server, reply)
+            return "".join(lines)
+
+    def _lags(self, server: Server, reply: Any) -> Iterator[str]:
+        if isinstance(reply, Replication) or reply[0] != "master":
+            self._histories.pop(server, None)  # a full sync may give it other offsets
+            return
+        yield from lag_metrics(server, role(reply), self._histories.setdefault(server, OffsetHistory()), monotonic())
+
+
+def lag_metrics(server: Server, primary: Replication, history: OffsetHistory, now: float) -> Iterator[str]:
+    """Note a primary's offset, and format the lag of each node that follows it."""
+    history.note(primary.offset, now)
+    # A backup may announce the address of a replica. Like a replica that loads its copy, it has acknowledged nothing.
+    offsets = {replica.address: replica.offset for replica in primary.replicas if replica.offset}
+    for address in offsets.keys() & server.peers:
+        labels = label_text({**server.labels, "slave_ip": address})
+        yield f"redis_replica_lag_seconds{{{labels}}} {history.lag_seconds(offsets[address], now):.0f}\n"
 
 
 def _role_reply(connection: LastingConnection) -> Any:

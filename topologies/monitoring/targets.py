@@ -2,6 +2,7 @@
 
 from typing import Any
 
+from topologies.monitoring.image import AGENT_PORT
 from topologies.servers.node_connections import endpoint, helper_endpoint, inside_endpoint
 from topologies.spec.fields.stack import LOOPBACK
 from topologies.spec.ports_and_subnets import AGENT_METRICS_PORT, AGENT_OCTET, DISK_OCTET
@@ -9,6 +10,8 @@ from topologies.stack.inventory import Inventory, NodeEntry
 
 USER = "monitor"
 """It may ask for states and statistics, not for keys or parameters; see `security/acl_rules.py`."""
+DIAGNOSIS_SECONDS = 30
+"""Between two diagnoses of a stack. An alert that follows from them must wait longer, or one look at a switchover raises it."""
 
 
 def exporter_address(inventory: Inventory, node: NodeEntry) -> str:
@@ -18,6 +21,13 @@ def exporter_address(inventory: Inventory, node: NodeEntry) -> str:
     """
     host, port = endpoint(node) if inventory.is_on_hosts else inside_endpoint(node)
     return f"{'rediss' if node.tls_port else 'redis'}://{USER}@{host}:{port}"
+
+
+def as_reached(inventory: Inventory, node: NodeEntry) -> NodeEntry:
+    """The node with that same address in place of its published one."""
+    if inventory.is_on_hosts:
+        return node
+    return node.model_copy(update={"host": node.address, "host_port": node.port, "published": ()})
 
 
 def labels_of(inventory: Inventory, node: NodeEntry) -> dict[str, str]:
@@ -45,6 +55,12 @@ def endpoint_targets(inventory: Inventory) -> list[dict[str, Any]]:
         labels = {"stack": inventory.stack, "node": entry.name, "kind": "endpoint"}
         targets.append({"targets": [f"{scheme}://{USER}@{entry.address or host}:{port}"], "labels": labels})
     return targets
+
+
+def diagnosis_targets(inventory: Inventory) -> list[dict[str, Any]]:
+    """The agent's diagnosis of the stack in the same format."""
+    scrape = {"__metrics_path__": "/diagnosis", "__param_stack": inventory.stack, "__scrape_interval__": f"{DIAGNOSIS_SECONDS}s"}
+    return [{"targets": [f"{LOOPBACK}:{AGENT_PORT}"], "labels": {**scrape, "stack": inventory.stack}}]
 
 
 def backup_targets(inventory: Inventory) -> list[dict[str, Any]]:

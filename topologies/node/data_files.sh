@@ -28,6 +28,37 @@ log_bytes() {
     echo "$total"
 }
 
+has_all_log_files() {
+    local name type
+    [ -s "$DATA/$MANIFEST" ] || return 1
+    while read -r _ name _ _ _ type _; do
+        if [ "$type" != h ] && [ ! -e "$DATA/appendonlydir/$name" ]; then
+            return 1
+        fi
+    done < "$DATA/$MANIFEST"
+}
+
+# True if the running server has had files that a restart needs, and they are gone. It starts no process while they are there.
+# Only this function uses `data_files_seen`: `log`, `snapshot`, or empty.
+lacks_data_files() {
+    if has_all_log_files; then
+        data_files_seen=log
+        return 1
+    fi
+    if [ "${data_files_seen:-}" = log ] || [ -e "$DATA/$MANIFEST" ]; then
+        case $(ask monitor 127.0.0.1 "$PORT" INFO persistence) in
+            *aof_enabled:1*) return 0 ;;
+            *aof_enabled:0*) data_files_seen='' ;; # it was switched off
+            *) return 1 ;;
+        esac
+    fi
+    if [ -e "$DATA/dump.rdb" ]; then
+        data_files_seen=snapshot
+        return 1
+    fi
+    [ "${data_files_seen:-}" = snapshot ] && [ "$(declared_persistence)" = yes ]
+}
+
 is_being_restored() { [ -e "$DATA/restored" ] || [ -e "$DATA/fenced" ]; }
 
 # save_points FILE: prints `yes` or `no` by a configuration file, or nothing if it does not say.

@@ -96,12 +96,16 @@ prune_kept_files() {
     done
 }
 
-# Monitoring reads only INFO. So a node signals to it with two commands that nobody else has a use for, which INFO counts
-# (topologies/monitoring/alerts.py): one once after a crash, the other at each review while kept files wait for a person.
+# Monitoring reads only INFO. So a node signals to it with commands that nobody else has a use for, which INFO counts
+# (topologies/monitoring/alerts.py): one once after a crash, the others at each review while data files are gone, and while kept files
+# wait for a person.
 signal_to_monitoring() {
     local folder
     if [ -e "$CRASHED" ] && me LATENCY HELP | grep -q '^LATENCY'; then
         rm -f "$CRASHED"
+    fi
+    if lacks_data_files; then
+        ask monitor 127.0.0.1 "$PORT" CLIENT HELP >/dev/null
     fi
     for folder in "$KEPT"/*; do
         if [ -d "$folder" ] && ! is_decided "$folder"; then

@@ -35,6 +35,24 @@ write_sentinel_conf() {
     )"
 }
 
+# Prints the path of sentinel.conf, and marks a run that only a clean stop ends. After a run without one, the path leads through a link:
+# monitoring may read only INFO, which shows this path (topologies/monitoring/lasting_connection.py).
+begin_sentinel_run() {
+    local folder="$DATA"
+    if [ -e "$RUNNING" ] && ln -sfn "$DATA" "$RUN/after-crash"; then
+        folder=$RUN/after-crash
+    fi
+    true > "$RUNNING"
+    echo "$folder/sentinel.conf"
+}
+
+end_sentinel_run() {
+    local status="$1"
+    if [ "$status" -eq 0 ]; then
+        rm -f "$RUNNING"
+    fi
+}
+
 # Shortens three times that no configuration file can set.
 # - A sentinel that has been stalled judges nothing for a while, which it calls TILT. Afterwards it never promotes a replica whose link
 #   had been down for ten times down-after by then.

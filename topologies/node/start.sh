@@ -150,7 +150,7 @@ trap note_failed_start EXIT
 prepare_container
 if [ "$KIND" = sentinel ]; then
     write_sentinel_conf
-    set -- "$(server_binary)" "$DATA/sentinel.conf" --sentinel
+    set -- "$(server_binary)" "$(begin_sentinel_run)" --sentinel
 else
     server_conf=$(dated_server_conf) # it describes the files as the last run left them
     prepare_data_node
@@ -189,7 +189,9 @@ if [ -n "$stopping" ]; then
 else
     crashed_at=$(event_time)
 fi
-if [ "$KIND" != sentinel ]; then
+if [ "$KIND" = sentinel ]; then
+    end_sentinel_run "$status"
+else
     after_data_server "$status"
 fi
 if [ -n "${crashed_at:-}" ]; then # only now, because the failover must not wait for the disk

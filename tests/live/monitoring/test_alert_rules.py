@@ -12,8 +12,11 @@ from tests.live.docker_hosts import HOSTS
 from tests.live.harness import build_image, engine
 from tests.unit.observations import inventory_of
 from topologies.errors import InvalidInput
+from topologies.health.diagnosing.problem_kinds import ProblemKind
 from topologies.monitoring.alerts import ALERTS, rules
 from topologies.monitoring.image import IMAGE
+from topologies.monitoring.problem_alerts import ALERTS_OF
+from topologies.monitoring.prometheus import replica_lag
 from topologies.monitoring.receiver_check import require_valid_receivers
 from topologies.monitoring.receivers import receiver_block
 from topologies.spec.fields.monitoring import MonitoringSettings
@@ -22,6 +25,7 @@ SECONDS = 600
 PRIMARY = 'stack="shop", node="node-1-1", shard="1", kind="data"'
 REPLICA = 'stack="shop", node="node-1-2", shard="1", kind="data"'
 SENTINEL = 'stack="shop", node="sentinel-1", shard="0", kind="sentinel"'
+DIAGNOSED = 'up{stack="shop", job="diagnosis"}'
 AUTHORITY_NOTICE = 'redis_certificate_authority_notice_seconds{stack="shop"}'
 
 
@@ -36,7 +40,10 @@ HEALTHY = {
     f'redis_node_role{{{PRIMARY}, role="primary"}}': always(1),
     f'redis_node_role{{{REPLICA}, role="replica"}}': always(1),
     f"redis_node_link_up{{{REPLICA}}}": always(1),
-    f'redis_connected_slave_lag_seconds{{{PRIMARY}, slave_ip="10.213.7.58"}}': always(1),
+    f'redis_replica_lag_seconds{{{PRIMARY}, slave_ip="10.213.7.58"}}': always(1),
+    f"redis_aof_enabled{{{PRIMARY}}}": always(1),
+    DIAGNOSED: always(1),
+    f'up{{{SENTINEL}, job="redis"}}': always(1),
     f"redis_sentinel_master_ckquorum_status{{{SENTINEL}}}": always(1),
     f"redis_cluster_slots_assigned{{{PRIMARY}}}": always(16384),
     f'redis_errors_total{{{PRIMARY}, err="OOM"}}': always(7),
@@ -92,7 +99,7 @@ RESTORED = {
     f'redis_node_role{{{PRIMARY}, role="primary"}}': "1x9 stale",
     'redis_operation{stack="shop", operation="restore", phase=""}': "1x400 stale",
 }
-LAG = f'redis_connected_slave_lag_seconds{{{PRIMARY}, slave_ip="10.213.7.58"}}'
+LAG = f'redis_replica_lag_seconds{{{PRIMARY}, slave_ip="10.213.7.58"}}'
 REJECTED = f'redis_commands_rejected_calls_total{{{PRIMARY}, cmd="hset"}}'
 UNCOUNTED = {f'redis_errors_total{{{PRIMARY}, err="ERRORSTATS_DISABLED"}}': always(1), REJECTED: "0+3x599"}
 FULL = {f"redis_memory_used_bytes{{{PRIMARY}}}": always(257 * MIB)}
@@ -111,6 +118,10 @@ def obstacle(cause: str, values: str = always(1)) -> dict[str, str]:
 
 def commands(name: str, values: str) -> dict[str, str]:
     return {f'redis_commands_total{{{PRIMARY}, cmd="{name}|help"}}': values}
+
+
+def problem(kind: ProblemKind, values: str = always(1)) -> dict[str, str]:
+    return {f'redis_stack_problem{{stack="shop", problem="{kind}", alert="{name}"}}': values for name in ALERTS_OF[kind]}
 
 
 def operation(name: str, values: str) -> dict[str, str]:
@@ -202,6 +213,28 @@ CASES: tuple[tuple[str, Mapping[str, str], int, set[str]], ...] = (
     ("cluster", {f"redis_node_up{{{node}}}": "1x9 stale" for node in (PRIMARY, REPLICA)}, 100, {"RedisMetricsMissing"}),
     ("cluster", {'redis_alert_delivery_failed{stack="shop", receiver="slack"}': always(1)}, 60, {"RedisAlertsUndelivered"}),
     ("sentinel", {'redis_endpoint_up{stack="shop", node="endpoint", kind="endpoint"}': always(0)}, 60, {"RedisEndpointDown"}),
+    ("cluster", problem(ProblemKind.PAUSED), 200, {"RedisWritesPaused"}),
+    ("cluster", problem(ProblemKind.PAUSED, "_x14 1x30 stale"), 65, set()),  # a switchover
+    ("cluster", problem(ProblemKind.SLOTS_CLAIMED_TWICE), 200, {"RedisSplitBrain"}),
+    ("cluster", problem(ProblemKind.OPEN_SLOTS), 200, {"RedisStackProblem"}),
+    ("cluster", problem(ProblemKind.OPEN_SLOTS) | operation("reshard", always(1)), 200, set()),
+    ("cluster", problem(ProblemKind.MEMORY_FULL), 200, {"RedisStackProblem"}),  # its own rule sees nothing
+    ("cluster", problem(ProblemKind.MEMORY_FULL) | FULL, 200, {"RedisMemoryAlmostFull"}),
+    ("cluster", problem(ProblemKind.OPEN_SLOTS) | FULL, 200, {"RedisStackProblem", "RedisMemoryAlmostFull"}),
+    ("cluster", problem(ProblemKind.PAUSED, "1x99 stale"), 200, set()),
+    (
+        "cluster",
+        problem(ProblemKind.PAUSED, "1x99 stale") | {DIAGNOSED: "1x99 0x500"},
+        200,
+        {"RedisWritesPaused", "RedisMetricsMissing"},
+    ),
+    ("cluster", FULL | {f"redis_mem_not_counted_for_eviction_bytes{{{PRIMARY}}}": always(150 * MIB)}, 60, set()),
+    ("cluster", commands("client", "0+0.1x599"), 120, {"RedisDataFilesMissing"}),
+    ("cluster", commands("client", "0x59 1x540"), 130, set()),
+    ("cluster", {f"redis_aof_enabled{{{PRIMARY}}}": always(0)}, 200, {"RedisNotAsDeclared"}),
+    ("sentinel", {f"redis_sentinel_master_ckquorum_status{{{SENTINEL}}}": "1x9 stale"}, 70, {"RedisSentinelsWithoutQuorum"}),
+    ("sentinel", STANDBY | {f"redis_sentinel_master_ckquorum_status{{{SENTINEL}}}": "stale"}, 70, set()),
+    ("sentinel", RESTARTED | {f"redis_node_started_after_crash{{{PRIMARY}}}": "_x22 1x577"}, 60, {"RedisNodeCrashed"}),
     ("cluster", RESTORED, 300, set()),
     ("cluster", RESTORED, 590, {"RedisNodeDown", "RedisShardWithoutPrimary"}),
     ("sentinel", {f'redis_node_up{{{PRIMARY}, docker_host="a"}}': always(0)}, 100, {"RedisNodeDown", "RedisHostDown"}),
@@ -260,6 +293,26 @@ def test_each_alert_fires_in_its_case_only(topology: str) -> None:
     inventory = inventory_of(topology, backup={"schedule": "0 3 * * *"}, tls="required", hosts=hosts, endpoint=endpoint)
     files = {"rules.yml": yaml.safe_dump(rules(inventory)), "tests.yml": yaml.safe_dump(plan)}
     promtool(files, "promtool test rules tests.yml")
+
+
+def test_another_prometheus_derives_the_lag_from_the_exporters_offsets() -> None:
+    acknowledged = f'redis_connected_slave_offset_bytes{{{PRIMARY}, slave_ip="10.213.7.58"}}'
+    labels = '{stack="shop", shard="1", node="node-1-1", slave_ip="10.213.7.58"}'
+    lags = {("100+10x120", "95+10x120"): 0, ("100+10x120", "100+10x59 700x60"): 30, ("9000x69 100x50", "9000x69 100x50"): 0}
+    tests = [
+        {
+            "interval": "5s",
+            "input_series": [
+                {"series": f"redis_master_repl_offset{{{PRIMARY}}}", "values": own},
+                {"series": acknowledged, "values": replica},
+            ],
+            "promql_expr_test": [
+                {"expr": replica_lag('stack="shop"'), "eval_time": "355s", "exp_samples": [{"labels": labels, "value": lag}]}
+            ],
+        }
+        for (own, replica), lag in lags.items()
+    ]
+    promtool({"tests.yml": yaml.safe_dump({"evaluation_interval": "5s", "tests": tests})}, "promtool test rules tests.yml")
 
 
 def test_alertmanager_accepts_the_receivers() -> None:

@@ -33,7 +33,7 @@ SPEC = {
 ELSEWHERE = {
     "RedisDiskAlmostFull", "RedisScriptBlocks", "RedisPrimaryLoading", "RedisConnectionsAlmostFull", "RedisMonitoringLockedOut",
     "RedisMetricsMissing", "RedisAlertsUndelivered", "RedisFullSyncLoop", "RedisNodeCrashed", "RedisRestartLoop",
-    "RedisKeptFiles",
+    "RedisKeptFiles", "RedisStackProblem", "RedisSplitBrain", "RedisWritesPaused", "RedisDataFilesMissing",
 }  # fmt: skip
 LONGEST_SECONDS = 240
 """An alert that waits for 2 minutes, and some scrapes, on a busy machine."""

@@ -19,7 +19,7 @@ INFO = "\r\n".join(f"{field}:0" for field in BY_INFO_FIELD) + (
     'errorstat_OOM:count=2\r\nerrorstat_a"b:count=1\r\nerrorstat_a:b:count=1x\r\ncmdstat_set:calls=1,rejected_calls=2\r\n'
     "slave0:ip=10.0.0.2,port=6379,state=online,offset=1,lag=3\r\nmaster0:name=main,status=ok\r\n"
 )
-NOT_FROM_THE_EXPORTER = ("redis_node_", "redis_shard_", "redis_backup_", "redis_operation", *AGENT_METRICS)
+NOT_FROM_THE_EXPORTER = ("redis_node_", "redis_shard_", "redis_backup_", "redis_operation", "redis_replica_lag", *AGENT_METRICS)
 
 
 def stood_in():

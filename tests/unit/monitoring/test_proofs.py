@@ -16,6 +16,7 @@ PROOFS = {
     "test_the_alerts_of_a_stack_through_crashes_and_drills": (
         "NodeCrashed EndpointFull RestartLoop KeptFiles EndpointDown BackupProblem SentinelsWithoutQuorum"
     ),
+    "test_what_status_reports_raises_an_alert": "StackProblem SplitBrain WritesPaused DataFilesMissing",
     "test_a_sync_that_never_ends_and_a_receiver_that_refuses_the_alert_are_reported": "FullSyncLoop AlertsUndelivered",
     "test_a_full_disk_a_missing_reporter_and_a_lost_host_are_reported": "DiskAlmostFull MetricsMissing HostDown",
     "test_a_leak_of_connections_hides_no_alert": "ConnectionsAlmostFull",

@@ -48,6 +48,7 @@ def test_alerts_go_to_the_receivers_of_their_stack() -> None:
     ]
     assert config["receivers"][2]["webhook_configs"] == [{"url": WEBHOOK}]
     assert config["receivers"][1]["email_configs"][0]["auth_password"] == "s3cret"
+    assert config["receivers"][1]["email_configs"][0]["send_resolved"]
 
 
 def test_the_inventory_has_no_secret_of_a_receiver() -> None:

@@ -386,6 +386,26 @@ def test_a_crash_is_signalled_once(run, ending: str, expected: str, tmp_path: Pa
     assert (tmp_path / "asked").read_text() == expected
 
 
+@pytest.mark.parametrize(
+    ("before", "change", "is_log_on", "is_signalled"),
+    [
+        ("new_log 1", "new_log 2", 1, False),
+        ("new_log 1", 'rm "$log"', 1, True),
+        ("new_log 1", 'rm "$DATA/$MANIFEST"; save old', 1, True),
+        ("new_log 1", 'rm -r "$DATA/appendonlydir"', 1, True),
+        ("new_log 1", 'rm -r "$DATA/appendonlydir"; save new', 0, False),
+        ("save first", "save second", 0, False),
+        ("save first", 'rm "$DATA/dump.rdb"', 0, True),
+        (":", ":", 0, False),
+    ],
+    ids=["a rewrite", "a part", "the manifest", "the folder", "log switched off", "a save", "the snapshot", "nothing saved yet"],
+)
+def test_files_that_are_gone_are_signalled(run, before, change, is_log_on, is_signalled, tmp_path):
+    (tmp_path / "asked").touch()
+    run(f"{before}; signal_to_monitoring; {change}; INFO=aof_enabled:{is_log_on}; signal_to_monitoring")
+    assert (tmp_path / "asked").read_text() == "CLIENT HELP\n" * is_signalled
+
+
 WRITING = "aof_enabled:1 aof_rewrite_in_progress:0 aof_rewrite_scheduled:0 aof_last_write_status:ok"
 
 

@@ -24,6 +24,7 @@ for step in {CHECKS} {PREPARES} {OTHER_STEPS}; do
 done
 say() {{ :; }}; die() {{ exit 78; }}; await() {{ :; }}; module_arguments() {{ :; }}; dated_server_conf() {{ echo server.conf; }}
 has_left() {{ false; }}; may_load_modules() {{ false; }}; keeps_stale_votes() {{ false; }}
+begin_sentinel_run() {{ echo sentinel.conf; }}; end_sentinel_run() {{ :; }}
 server_binary() {{ echo "$PWD/server"; }}
 event_time() {{ echo TIME; }}; remember() {{ :; }}; start_revocations() {{ :; }}
 # The server ends only after the supervisor has begun to wait for it.

@@ -8,12 +8,12 @@ const PATIENCE_MILLISECONDS = 15000;
 const GAP_SECONDS = 15;
 const ALERTS_SHOWN = 3; // of each kind
 const GAUGES = [
-  "redis_node_up", "redis_node_role", "redis_node_link_up", "redis_connected_clients", "redis_memory_used_bytes", "redis_memory_max_bytes",
+  "redis_node_up", "redis_node_role", "redis_node_link_up", "redis_application_clients", "redis_memory_used_bytes", "redis_memory_max_bytes",
   "redis_node_obstacle",
 ];
-const COMMANDS = 'rate(redis_commands_processed_total{kind="data"}[1m])';
-const meanLatency = (by) => `sum by (${by}) (rate(redis_commands_duration_seconds_total[1m]))
-  / (sum by (${by}) (rate(redis_commands_total[1m])) > 0)`;
+// Commands and clients are those of the applications, without replication and the toolkit's own.
+const COMMANDS = "redis_application_requests_per_second";
+const meanLatency = (by) => `sum by (${by}) (redis_application_busy_ratio) / (sum by (${by}) (${COMMANDS}) > 0)`;
 // What the chart of a stack shows.
 const HISTORIES = {
   commands: `sum by (stack) (${COMMANDS})`,
@@ -115,7 +115,7 @@ function row(node, number, nodes) {
   const isFirst = number > 0 && nodes[number - 1].shard !== node.shard;
   return `<tr class="${isFirst ? "shard" : ""}"><td>${escape(node.name)}</td><td class="wide">${node.kind === "sentinel" ? "" : escape(node.shard)}</td>
     <td>${roleOf(node)}</td>${cell(node.commands, short)}${cell(node.latency, microseconds, "wide")}
-    ${cell(node.redis_connected_clients, String, "wide")}${memoryOf(node)}</tr>`;
+    ${cell(node.redis_application_clients, String, "wide")}${memoryOf(node)}</tr>`;
 }
 
 // ---- the last minutes
@@ -222,7 +222,7 @@ function section(stack, alerts, end, width) {
     <div class="facts">${info.topology ? `<span>${escape(info.topology)}, ${escape(info.engine)}</span>` : ""}${busy.join("")}</div>
     ${listed.length ? `<ul class="alerts">${listed.join("")}</ul>` : ""}
     <div class="tiles">${tile("nodes that answer", `${answering}<small>of ${nodes.length}</small>`, "", answering < nodes.length ? "bad" : "")}
-    ${tile("commands/s", short(sum(data, "commands")))}${tile("clients", sum(data, "redis_connected_clients"))}
+    ${tile("commands/s", short(sum(data, "commands")))}${tile("clients", sum(data, "redis_application_clients"))}
     ${tile("memory", megabytes(sum(data, "redis_memory_used_bytes")), `of ${megabytes(sum(data, "redis_memory_max_bytes"))}`)}
     ${backupTiles(stack, end, tile)}</div>
     ${chart(stack, end, width)}

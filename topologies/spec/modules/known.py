@@ -6,8 +6,9 @@ They were seen with the modules of Redis Stack 7.4 and Redis 8.8, and read in th
 import re
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from importlib.resources import files
 from itertools import pairwise
-from pathlib import Path, PurePosixPath
+from pathlib import PurePosixPath
 from typing import Any
 
 
@@ -84,7 +85,7 @@ BUNDLED = frozenset(name for module in KNOWN for name in module.names)
 """The official images of Redis 8, and valkey-bundle, load these."""
 READ_TYPES = frozenset(kind for module in KNOWN for kind in module.read_types)
 READ_BY = frozenset(module.names[0] for module in KNOWN if module.read_types)
-VALUE_READERS = (Path(__file__).parent / "values.lua").read_bytes()
+VALUE_READERS = files(__package__).joinpath("values.lua").read_bytes()  # in a container, the package is a zip archive
 UNFLAGGED_WRITES = frozenset(command for module in KNOWN for command in module.unflagged_writes)
 UNREPEATABLE = frozenset(command.upper().encode() for module in KNOWN for command in module.unrepeatable)
 ADMINISTRATION = frozenset(command for module in KNOWN for command in module.administration)

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.unit.observations import inventory_of
 from toolchain import container_modules
 from topologies.docker.containers.container_code import pack
 from topologies.drills.load.launcher import CLIENTS, LIMITS, POSTGRES, WATCHER, WORKLOADS
@@ -40,6 +41,27 @@ def test_the_module_can_be_imported_from_the_archive_alone(entry: str, tmp_path:
         [sys.executable, "-c", program, str(archive)], cwd=tmp_path, capture_output=True, text=True, check=False
     )
     assert answer.stdout.startswith(str(archive)), answer.stderr
+
+
+def test_the_monitoring_agent_diagnoses_with_the_archive_and_the_libraries_of_its_image(tmp_path: Path) -> None:
+    archive = tmp_path / "code.zip"
+    archive.write_bytes(pack(AGENT))
+    inventory = inventory_of("cluster", backup={"schedule": "0 3 * * *"}, monitoring={})
+    program = f"""
+import sys
+sys.path.insert(0, sys.argv[1])
+sys.modules.update(dict.fromkeys(["docker", "yaml", "cryptography", "rich", "typer", "jinja2", "requests"]))
+import {AGENT}
+from topologies.health.diagnosing.diagnosis import diagnose
+from topologies.health.observing.facts import Facts
+from topologies.health.observing.observation import NodeState, Observation
+from topologies.stack.inventory import Inventory
+inventory = Inventory.model_validate_json(sys.stdin.read())
+nodes = tuple(NodeState(node.name, problem="silent") for node in inventory.nodes)
+print(diagnose(Facts(inventory, Observation("shop", "cluster", 0, 0, nodes))).line)"""
+    command = [sys.executable, "-c", program, str(archive)]
+    answer = subprocess.run(command, input=inventory.model_dump_json(), cwd=tmp_path, capture_output=True, text=True, check=False)
+    assert answer.stdout.startswith("unknown: no node answers"), answer.stderr
 
 
 @pytest.mark.parametrize("entry", [CLIENTS, WATCHER, WORKLOADS, *BACKUP_JOBS])
