@@ -17,12 +17,14 @@ import redis
 from topologies.backup.reading_engine import reading_engine
 from topologies.backup.repository.catalogue import LATEST
 from topologies.backup.restore.expired_keys import expire_keys
+from topologies.backup.restore.extract import READING
 from topologies.backup.stack_backups import StackBackups
 from topologies.backup.stored_data import second_of, stored_data
 from topologies.data.scratch_content import AOF_FOLDER, AOF_MANIFEST, SNAPSHOT, FilesOnVolume
 from topologies.data.scratch_server import (
     CONNECT_SECONDS,
     DUMP_SECONDS,
+    KIND,
     NO_PRIMARY,
     VOLUME_FOLDER,
     ScratchServer,
@@ -39,7 +41,6 @@ from topologies.stack.inventory import TemporaryEngine
 from topologies.util.plural import plural
 from topologies.util.progress import Report
 
-PURPOSE = "reading"
 READER = "reader"
 """The user of a reading server. It cannot make the server writable."""
 JOINED = "all"
@@ -89,7 +90,7 @@ def reading_server(
         # A server that a killed run has left must not be used again: it may be changed, and it writes to another volume.
         shards = [replace(shard, source=f"{shard.volume}/{shard.folder}") for shard in data.contents]
         content = shards[0] if len(shards) == 1 else _join(backups.stack, engine, shards)
-        scratch = held.enter_context(scratch_server(backups.stack, PURPOSE, engine, content))
+        scratch = held.enter_context(scratch_server(backups.stack, READING, engine, content))
         held.enter_context(_ending_with_this_process(scratch))
         report(f"{data.name}: {_drop_expired(scratch)}")
         yield _open_for_reading(scratch)
@@ -99,17 +100,16 @@ def _join(stack: str, engine: TemporaryEngine, shards: Sequence[FilesOnVolume]) 
     """Turn the files of all shards into one set of append-only files."""
     for shard in shards:
         if shard.append_only_folder:  # loaded apart, because a command such as FLUSHALL concerns only its own shard
-            with scratch_server(stack, PURPOSE, engine, shard) as scratch, closing(scratch.connect(DUMP_SECONDS)) as session:
+            with scratch_server(stack, READING, engine, shard) as scratch, closing(scratch.connect(DUMP_SECONDS)) as session:
                 session.ask("SAVE")
     volume = shards[0].volume
     description = ContainerDescription(
         image=engine.image,
         command=["sh", "-ec", joining_script(VOLUME_FOLDER, [shard.folder for shard in shards])],
-        labels=owned_objects.labels(PURPOSE, stack),
+        labels=owned_objects.labels(KIND.format(READING), stack),
         mounts=[Mount(volume, VOLUME_FOLDER, writable=True)],
     )
     with closing(docker_client(LOCAL_HOST)) as client:
-        owned_objects.remove_abandoned(client, PURPOSE, stack)
         run_container(client, description)
     names = ", ".join(shard.name for shard in shards)
     databases = max(shard.databases for shard in shards)

@@ -135,12 +135,11 @@ def test_a_killed_prompt_leaves_no_server_and_no_data(stack, backup):
     server.wait(timeout=30)
     os.close(ours)
     os.close(theirs)
-    stack.script("cli", "--backup", backup, "PING").ok()
+    assert "in the clear" not in stack.script("backup", "verify", backup).ok().text
     assert temporary_objects(stack) == []
 
 
-@pytest.mark.usefixtures("backup")
-def test_a_second_of_the_archive_keeps_a_flush_to_its_shard(stack, monkeypatch):
+def test_a_second_of_the_archive_keeps_a_flush_to_its_shard(stack, backup, monkeypatch):
     access = stack.access()
     with node_client(access, access.inventory.data_nodes[-1]) as flushed, application_client(access, user="admin") as client:
         flushed.flushall()
@@ -160,8 +159,12 @@ def test_a_second_of_the_archive_keeps_a_flush_to_its_shard(stack, monkeypatch):
     assert 0 < len(expected) < ORDERS
     listed = stack.script("cli", "--at", str(second), "--scan", "--pattern", "order:*").ok().output.split()
     assert sorted(listed) == sorted(key.decode() for key in expected)
+    progress = []
     with opened(stack, monkeypatch) as deployed, deployed.read_backup(at=second) as reader:
+        with deployed.read_backup(backup, progress=progress.append) as earlier:
+            assert len(earlier.keys("order:*")) == ORDERS
         assert dict(zip(expected, reader.mget(expected), strict=True)) == expected
+    assert "in the clear" not in " ".join(progress)
     assert temporary_objects(stack) == []
 
 

@@ -83,6 +83,13 @@ def test_a_volume_goes_at_the_end_with_those_of_killed_runs_and_none_of_others(e
     assert set(engine.there) == {"another stack", "redis-shop-files-0000"}
 
 
+def test_a_volume_outlasts_another_one_of_the_same_run(engine: Engine) -> None:
+    with temporary_volume("shop", print) as outer:
+        with temporary_volume("shop", print):
+            pass
+        assert set(engine.there) == {outer}
+
+
 def test_a_volume_that_cannot_be_removed_is_named(engine: Engine) -> None:
     events: list[str] = []
     with temporary_volume("shop", events.append) as name:

@@ -14,6 +14,7 @@ from topologies.backup.job.run_job import run_job
 from topologies.backup.repository.manifest import Manifest, ShardRecord
 from topologies.backup.stack_backups import StackBackups
 from topologies.data.scratch_content import FilesOnVolume
+from topologies.data.scratch_server import KIND
 from topologies.docker.containers import owned_objects
 from topologies.docker.engine.docker_client import docker_client
 from topologies.errors import CheckFailed, Unreachable
@@ -23,6 +24,8 @@ from topologies.util.progress import Report
 from topologies.util.waiting import retry
 
 PURPOSE = "files for scratch servers"
+READING = "reading"
+"""The purpose of the scratch servers that no later run uses again. After a kill, they would only hold on to their volume."""
 FREE_SECONDS, POLL_SECONDS = 10.0, 0.2
 """A container that is being removed holds its volume for a moment longer."""
 
@@ -75,12 +78,13 @@ def temporary_volume(stack: str, report: Report) -> Iterator[str]:
         yield name
     finally:
         try:
-            retry(f"the removal of {name}", lambda: _remove_volumes(client, stack), FREE_SECONDS, POLL_SECONDS, on=CheckFailed)
+            retry(f"the removal of {name}", lambda: _remove(client, stack, name), FREE_SECONDS, POLL_SECONDS, on=CheckFailed)
         except (CheckFailed, DockerException) as error:
             report(f"volume {name} may still hold data in the clear: {error!s}")
         client.close()
 
 
-def _remove_volumes(client: Any, stack: str) -> None:
-    owned_objects.remove_own(client, PURPOSE, stack)
+def _remove(client: Any, stack: str, name: str) -> None:
+    owned_objects.remove_own(client, PURPOSE, stack, name)  # a script may have several backups open
+    owned_objects.remove_abandoned(client, KIND.format(READING), stack)
     owned_objects.remove_abandoned(client, PURPOSE, stack)

@@ -73,10 +73,10 @@ def find(client: Any, purpose: str, stack: str) -> list[OwnedObject]:
     ]
 
 
-def remove_own(client: Any, purpose: str, stack: str) -> list[OwnedObject]:
-    """Remove what this run made; returns that. Raises CheckFailed when something cannot be removed."""
+def remove_own(client: Any, purpose: str, stack: str, name: str | None = None) -> list[OwnedObject]:
+    """Remove what this run made, or only the object `name`; returns that. Raises CheckFailed when something cannot be removed."""
     own = str(this_run())
-    return _remove(client, purpose, stack, lambda run: run == own)
+    return _remove(client, purpose, stack, lambda run: run == own, name)
 
 
 def remove_abandoned(client: Any, purpose: str, stack: str, is_gone: Callable[[str], bool] | None = None) -> list[OwnedObject]:
@@ -89,8 +89,8 @@ def remove_all(client: Any, purpose: str, stack: str) -> list[OwnedObject]:
     return _remove(client, purpose, stack, lambda _run: True)
 
 
-def _remove(client: Any, purpose: str, stack: str, wanted: Callable[[str], bool]) -> list[OwnedObject]:
-    chosen = [one for one in find(client, purpose, stack) if wanted(one.run)]
+def _remove(client: Any, purpose: str, stack: str, wanted: Callable[[str], bool], name: str | None = None) -> list[OwnedObject]:
+    chosen = [one for one in find(client, purpose, stack) if wanted(one.run) and name in (None, one.name)]
     left, deadline = list(chosen), Deadline(f"the removal of a {purpose} of stack {stack}", REMOVAL_SECONDS, POLL_SECONDS)
     while True:
         problems = _removal_problems(client, left)
