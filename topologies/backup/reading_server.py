@@ -89,14 +89,14 @@ def reading_server(
         report(f"loading {data.name} into a temporary server")
         # A server that a killed run has left must not be used again: it may be changed, and it writes to another volume.
         shards = [replace(shard, source=f"{shard.volume}/{shard.folder}") for shard in data.contents]
-        content = shards[0] if len(shards) == 1 else _join(backups.stack, engine, shards)
+        content = shards[0] if len(shards) == 1 else join_shards(backups.stack, engine, shards)
         scratch = held.enter_context(scratch_server(backups.stack, READING, engine, content))
         held.enter_context(_ending_with_this_process(scratch))
         report(f"{data.name}: {_drop_expired(scratch)}")
         yield _open_for_reading(scratch)
 
 
-def _join(stack: str, engine: TemporaryEngine, shards: Sequence[FilesOnVolume]) -> FilesOnVolume:
+def join_shards(stack: str, engine: TemporaryEngine, shards: Sequence[FilesOnVolume]) -> FilesOnVolume:
     """Turn the files of all shards into one set of append-only files."""
     for shard in shards:
         if shard.append_only_folder:  # loaded apart, because a command such as FLUSHALL concerns only its own shard

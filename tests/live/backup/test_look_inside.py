@@ -19,7 +19,12 @@ from tests.live.ledger import fill
 from tests.live.real_modules import modules_image
 from tests.waiting import wait_until
 from topologies import open_stack
+from topologies.backup.reading_server import join_shards
+from topologies.backup.restore.extract import READING, temporary_volume
+from topologies.data.scratch_content import FilesOnVolume
+from topologies.data.scratch_server import scratch_server
 from topologies.docker.containers import owned_objects
+from topologies.docker.containers.container import ContainerDescription, Mount, run_container
 from topologies.errors import ExitCode
 from topologies.remedies import Remedy
 from topologies.servers.application_client import application_client
@@ -225,14 +230,12 @@ def test_a_missed_objective_is_a_failed_rehearsal_and_a_stack_that_is_down_is_re
     stack.script("backup", "export", str(tmp_path / "down")).ok().says("a server has loaded each file")
 
 
-@pytest.mark.parametrize("server", ["redis-7.0", "valkey-9.1", "modules"])
+@pytest.mark.parametrize("server", ["redis-7.0", "valkey-9.1"])
 def test_each_engine_loads_all_shards_at_once(start, server, tmp_path, monkeypatch):
     name, _, version = server.partition("-")
-    stack = start({**CLUSTER, "engine": {"name": name, "version": version} if version else {"image": modules_image()}})
+    stack = start({**CLUSTER, "engine": {"name": name, "version": version}})
     access = stack.access()
     on_primaries(access, "FUNCTION", "LOAD", LIBRARY)
-    if not version:
-        on_primaries(access, *"FT.CREATE orders ON HASH PREFIX 1 order: SCHEMA number NUMERIC".split())  # noqa: SIM905
     with application_client(access, user="admin") as client:
         for number in range(ORDERS):
             client.hset(f"order:{number}", "number", number)
@@ -242,11 +245,34 @@ def test_each_engine_loads_all_shards_at_once(start, server, tmp_path, monkeypat
     assert len(list((tmp_path / "rdb").iterdir())) == 3
     with opened(stack, monkeypatch) as deployed, deployed.read_backup(protocol=2) as reader:
         assert (reader.dbsize(), reader.hget("order:17", "number"), reader.fcall_ro("one", 0)) == (ORDERS, b"17", 1)
-        if not version:
-            assert reader.execute_command("FT.SEARCH", "orders", "*", "LIMIT", 0, 0) == [ORDERS]
         with pytest.raises(redis.ReadOnlyError):
             reader.flushall()
     assert temporary_objects(stack) == []
+
+
+def test_an_index_that_every_shard_has_finds_the_keys_of_all(start):
+    """The shards are made apart, because the Search module of the tests cannot create one index on several primaries."""
+    stack = start({"topology": "standalone", "engine": {"image": modules_image()}})
+    server = stack.access().inventory.temporary_engine
+    with temporary_volume(stack.name, print) as volume:
+        folders = ["sh", "-c", "mkdir -m 777 /files/1 /files/2 && chmod 777 /files"]
+        mounts = [Mount(volume, "/files", writable=True)]
+        run_container(
+            engine(),
+            ContainerDescription(
+                image=server.image, command=folders, labels=owned_objects.labels(READING, stack.name), user="0", mounts=mounts
+            ),
+        )
+        shards = [FilesOnVolume(name, name, volume, name) for name in ("1", "2")]
+        for shard in shards:
+            with scratch_server(stack.name, READING, server, shard) as scratch, scratch.client() as client:
+                client.execute_command("REPLICAOF", "NO", "ONE")
+                client.execute_command("FT.CREATE", "orders", "ON", "JSON", "SCHEMA", "$.number", "AS", "number", "NUMERIC")
+                client.execute_command("JSON.SET", f"order:{shard.name}", "$", '{"number": 1}')
+                client.save()
+        joined = join_shards(stack.name, server, shards)
+        with scratch_server(stack.name, READING, server, joined) as scratch, scratch.client() as client:
+            assert client.execute_command("FT.SEARCH", "orders", "@number:[1 1]", "LIMIT", 0, 0) == [2]
 
 
 def test_an_option_of_the_client_leaves_the_rest_of_a_script(stack, backup):
