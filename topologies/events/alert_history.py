@@ -15,7 +15,7 @@ KEPT_SECONDS = 31 * DAY_SECONDS
 EVALUATION_SECONDS = 15
 GAP_SECONDS = 2.5 * EVALUATION_SECONDS
 """An alert without a sample for this long has ended."""
-SUBJECT_LABELS = (("node", ""), ("docker_host", "host "), ("shard", "shard "))
+SUBJECT_LABELS = (("problem", "problem "), ("node", ""), ("docker_host", "host "), ("shard", "shard "))
 """The first of these that an alert has says what it is about."""
 MOST_SAVED = 400
 """Episodes in one record, which has to fit into an argument of a process."""

@@ -102,7 +102,8 @@ def _fold_alerts(events: Sequence[Event]) -> list[Event]:
 def _alert(group: Sequence[Event]) -> Event:
     first = group[0]
     subjects = [event.details["subject"] for event in group if event.details["subject"]]
-    parts = [f"alert {first.details['alert']} on {named(subjects)}" if subjects else f"alert {first.details['alert']}"]
+    where = named(subjects) if first.nodes else ", ".join(dict.fromkeys(subjects))
+    parts = [f"alert {first.details['alert']} on {where}" if where else f"alert {first.details['alert']}"]
     if first.details.get("began_earlier"):
         parts.append("from before")
     if any(event.details["seconds"] is None for event in group):

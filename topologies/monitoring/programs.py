@@ -44,7 +44,7 @@ ALERTMANAGER = (
 def prometheus(address: str) -> tuple[str, ...]:
     return (
         "prometheus", f"--config.file={RUN}/prometheus.json", f"--storage.tsdb.path={image.HOME}/{image.METRICS}",
-        "--storage.tsdb.retention.time=15d", "--storage.tsdb.retention.size=1GB", "--log.level=warn",
+        "--storage.tsdb.retention.time=31d", "--storage.tsdb.retention.size=1GB", "--log.level=warn",
         f"--web.listen-address={address}:{image.PROMETHEUS_PORT}", f"--web.user-assets={image.HOME}/{image.PAGE}",
         f"--web.external-url=http://{image.LOOPBACK}:{image.PROMETHEUS_PORT}",
         "--query.lookback-delta=1m",  # after an interruption, old numbers and alerts would look like present ones for 5 minutes
