@@ -46,6 +46,7 @@ NEVER_A_SERVING_NODE = {
     "provision/resources/config_volume.py": "the carrier, which never runs",
     "monitoring/shared_container.py": "the monitoring container",
     "migration/relay.py": "the relays of a migration",
+    "backup/reading_server.py": "the temporary server that the same command has created to read a backup",
     "commands/compose.py": "the application's services, for the cut-over that the user has asked for",
 }
 FAULTS = ("drills/faults/", "commands/run.py")
