@@ -4,16 +4,16 @@ import json
 from collections.abc import Mapping
 from typing import Any
 
-import yaml
+lazy import yaml
 
-from topologies.health.observing.obstacles import SIGNS
-from topologies.monitoring.alerts import rules
-from topologies.monitoring.container_config import helpers_job, through_exporter
-from topologies.monitoring.targets import backup_targets, exporter_address, scrape_targets
 from topologies.paths import PACKAGE
-from topologies.spec.checks.standby import can_be_site
-from topologies.spec.ports_and_subnets import DATA_PORT
-from topologies.stack.inventory import Access, Inventory
+lazy from topologies.health.observing.obstacles import SIGNS
+lazy from topologies.monitoring.alerts import rules
+lazy from topologies.monitoring.container_config import helpers_job, through_exporter
+lazy from topologies.monitoring.targets import backup_targets, exporter_address, scrape_targets
+lazy from topologies.spec.checks.standby import can_be_site
+lazy from topologies.spec.ports_and_subnets import DATA_PORT
+lazy from topologies.stack.inventory import Access, Inventory
 
 EXPORTER = "127.0.0.1:9121"
 PASSWORDS = "exporter-passwords.json"

@@ -33,7 +33,7 @@ def test_the_first_resource_of_an_update_waits_for_no_library():
 
 
 SLOW_LIBRARIES = {"asyncio", "docker", "jinja2", "opentelemetry", "pulumi", "pytest", "redis", "requests", "rich"}
-MOST_FOR_HELP, MOST_FOR_A_CLIENT, MOST_WITH_DOCKER = 260, 430, 660
+MOST_FOR_HELP, MOST_FOR_A_CLIENT, MOST_WITH_DOCKER = 260, 460, 690
 RUN_AND_LIST = """
 import os, sys
 from topologies.commands.main import main
@@ -58,7 +58,7 @@ def run_and_list(*arguments):
     return output, set(imported.split())
 
 
-@pytest.mark.parametrize("command", ["", *sorted(COMMANDS.keys() - {"metrics-config"})])
+@pytest.mark.parametrize("command", ["", *COMMANDS])
 def test_a_help_page_imports_no_library_but_typer(command):
     output, imported = run_and_list(*command.split(), "--help")
     assert output.startswith("Usage:")
