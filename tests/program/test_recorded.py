@@ -49,6 +49,7 @@ def inspection_of(inputs: dict[str, Any]) -> dict[str, Any]:
         f"{port['internal']:g}/tcp": [{"HostIp": port["ip"], "HostPort": f"{port['external']:g}"}] for port in inputs["ports"]
     }
     return {
+        "Id": f"id-of-{inputs['name']}",
         "Image": inputs["image"],
         "State": {"Running": True},
         "Config": {
