@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 class Interpretation:
     """The inventory has these in place of what the spec says, so that nodes are compared with what a server really does.
 
-    `parameters` are values as CONFIG GET shows them, and `users` rules as ACL LIST shows them.
+    `parameters` are values as CONFIG GET shows them, and `users` rules with the patterns that ACL LIST shows.
     """
 
     parameters: Mapping[str, str] = field(default_factory=dict)

@@ -69,6 +69,12 @@ def read_rules(text: str) -> tuple[Rights, ...]:
     return root, *selectors
 
 
+def write_rules(rights: tuple[Rights, ...]) -> str:
+    """The reverse of `read_rules`."""
+    root, *selectors = (" ".join((*sorted(one.keys | one.channels | one.others), *one.commands)) for one in rights)
+    return " ".join((root, *(f"({selector})" for selector in selectors))).strip()
+
+
 def allowed_commands(rules: tuple[str, ...], categories: Categories) -> frozenset[str]:
     """The commands that rules such as `+@read` and `-keys` allow together."""
     everything = frozenset().union(*categories.values())

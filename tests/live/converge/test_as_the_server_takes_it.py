@@ -11,15 +11,19 @@ from pathlib import Path
 import pytest
 
 from tests.live.engines.parameter_values import PREVENT_START, accepted_values, is_accepted
+from tests.live.engines.test_every_parameter import Trials
 from tests.live.engines.test_untested_images import stand_in
 from tests.live.harness import throw_away_stack
 from tests.live.ledger import fill, lost
+from tests.live.migrating import PASSWORD, migrate
+from tests.live.plain_source import plain_source
 from tests.live.releases import check_out, try_up_with
 from tests.live.sandboxes import running_stack
 from tests.live.stack.test_release_upgrade import RELEASES
 from topologies.compose.former_server import server_of_conf
 from topologies.errors import ExitCode, InvalidInput
 from topologies.health.observing.observation import observe_stack
+from topologies.migration.relay import forget_everything
 from topologies.servers.key_connection import KeyLink
 from topologies.servers.node_connections import Link, node_client
 from topologies.servers.replies import items, pairs
@@ -46,8 +50,6 @@ list-max-ziplist-size -2
 auto-aof-rewrite-min-size 64mb
 hz 10
 """
-NOT_TAKEN = {*PREVENT_START, "hz", "latency-tracking-info-percentiles", "notify-keyspace-events", "oom-score-adj"}
-"""`up` refuses a limit of each of these (tests/live/engines/test_every_parameter.py)."""
 FORCES_BACKLOG = '[ ! -e /data/forced ] || [ "$1" = --version ] || set -- "$@" --tcp-backlog 100'
 
 
@@ -142,6 +144,23 @@ def test_an_idle_connection_keeps_its_database_and_its_transaction(tmp_path, pyt
         stack.script("status").ok()
 
 
+def test_a_migration_between_servers_with_a_timeout_survives_a_quiet_time(tmp_path, pytestconfig):
+    spec = {**SMALL, "topology": "standalone", "parameters": {"timeout": 1}}
+    options = ("--timeout", "1", "--save", "", "--repl-diskless-sync-delay", "3")
+    with running_stack("quiet", spec, tmp_path, pytestconfig) as stack, plain_source(*options, password=PASSWORD) as source:
+        try:
+            source.fill(100)
+            migrate(stack, "run", "--from", source.url).ok()
+            time.sleep(3)
+            source.fill(200)
+            migrate(stack, "cut-over").ok()
+        finally:
+            forget_everything(stack.name)
+        access = stack.access()
+        with Link(access, access.inventory.node("node-1")) as link:
+            assert link.ask("DBSIZE") == 200
+
+
 def test_a_sandbox_refuses_a_value_that_its_server_clamps(tmp_path):
     spec = {**SMALL, "topology": "standalone", "parameters": {"hz": 1000}}
     with pytest.raises(InvalidInput, match="would use 500"), running_stack("clamped", spec, tmp_path):
@@ -174,10 +193,13 @@ def test_a_seeded_sample_of_values_at_their_limits_converges(engine_name, topolo
     values = accepted_values(spec)
     chance = random.Random(os.environ.get("PARAMETER_SEED", "1"))  # noqa: S311 - a repeatable sample
     parameters = {}
-    for name in chance.sample(sorted(values.keys() - NOT_TAKEN), int(os.environ.get("PARAMETER_COUNT", "60"))):
+    for name in chance.sample(sorted(values.keys() - set(PREVENT_START)), int(os.environ.get("PARAMETER_COUNT", "60"))):
         larger = parameters | {name: chance.choice(values[name])}
         if is_accepted(spec, larger):
             parameters = larger
+    trials = Trials(spec)
+    trials.run(parameters)
+    parameters = {name: value for name, value in parameters.items() if (name, value) not in trials.refused}
     print(parameters)
     with throw_away_stack("sample", spec | {"parameters": parameters}, tmp_path, pytestconfig) as stack:
         assert_converges(stack)

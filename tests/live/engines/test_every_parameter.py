@@ -4,6 +4,7 @@ A value is refused before any real node gets it, or a node that has it does not 
 """
 
 import re
+from dataclasses import replace
 from itertools import zip_longest
 
 import pytest
@@ -20,6 +21,7 @@ from topologies.provision.preflight.parameter_trial import temporary_node
 from topologies.security.acl_rules import DATA_NODES
 from topologies.servers.replies import pairs
 from topologies.servers.server_connection import Refused
+from topologies.spec.acl_syntax import allowed_commands
 from topologies.spec.engine_versions import TESTED
 from topologies.spec.fields.stack import Spec
 from topologies.spec.server_parameters import parameter_table
@@ -53,7 +55,11 @@ def rounds(values):
 
 
 def own_rights(settings):
-    return {user: settings.users[user].rights for user in DATA_NODES}
+    """With sets of commands, because Redis 7.0 lists the rules in another order after each start."""
+    return {
+        user: [replace(one, commands=allowed_commands(one.commands, settings.categories)) for one in settings.users[user].rights]
+        for user in DATA_NODES
+    }
 
 
 class Trials:

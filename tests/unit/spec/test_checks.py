@@ -440,6 +440,13 @@ REFUSED: list[tuple[str, dict[str, Any], dict[str, Any], str]] = [
         "parameters.replica-priority is 0, so no replica can ever take over; use 2 or more, or remove it",
     ),
     (
+        "replication",
+        {"engine": {"name": "valkey"}, "parameters": {"dual-channel-replication-enabled": False}},
+        {"engine": {"name": "valkey"}, "parameters": {"dual-channel-replication-enabled": True}},
+        "parameters.dual-channel-replication-enabled is true, so replicas would copy with SYNC, which the user `replication` may "
+        "not run; remove it",
+    ),
+    (
         "cluster",
         {"parameters": {"cluster-replica-no-failover": "no"}},
         {"parameters": {"cluster-replica-no-failover": "yes"}},

@@ -17,7 +17,7 @@ from topologies.security.acl_rules import DATA_NODES, data_node_rules
 from topologies.servers.acl_users import User, user_differences
 from topologies.servers.declared_users import command_categories, live_users
 from topologies.servers.server_connection import Server
-from topologies.spec.acl_syntax import Categories, read_rules
+from topologies.spec.acl_syntax import Categories, read_rules, write_rules
 from topologies.spec.fields.stack import Spec
 from topologies.spec.server_parameters import parameter_text
 from topologies.stack.inventory import DEFAULT_DATABASES
@@ -86,10 +86,22 @@ def _rewritten_users(spec: Spec, settings: ServerSettings) -> dict[str, str]:
     for name, rules in data_node_rules(spec).items():
         live = settings.users[name]
         listed = " ".join(live.rules)
-        declared = replace(live, rules=tuple(rules.split()))
-        if _reading_problem(listed) or any(user_differences(declared, live, settings.categories)):
+        if _reading_problem(listed):
             rewritten[name] = listed
+        elif not _is_described_by(rules, live, settings.categories):
+            stable = _with_declared_commands(live, rules)
+            rewritten[name] = stable if _is_described_by(stable, live, settings.categories) else listed
     return rewritten
+
+
+def _is_described_by(rules: str, live: User, categories: Categories) -> bool:
+    return not any(user_differences(replace(live, rules=tuple(rules.split())), live, categories))
+
+
+def _with_declared_commands(live: User, rules: str) -> str:
+    """Redis 7.0 lists commands in another order after each start, with which every `up` would change the inventory."""
+    pairs = zip(live.rights, read_rules(rules), strict=False)
+    return write_rules(tuple(replace(listed, commands=declared.commands) for listed, declared in pairs))
 
 
 def _unusable_users(rewritten: Mapping[str, str]) -> Iterator[str]:

@@ -72,6 +72,9 @@ def traps_in_parameters(spec: Spec) -> Iterator[SpecFinding]:
         yield warn(f"{at}replica-priority", 1, reason, "use 2 or more, or remove it", "topology")
     if spec.topology == "cluster" and spec.replica_count and "cluster-replica-no-failover" in flags:
         yield refuse(f"{at}cluster-replica-no-failover", True, "so no replica can ever take over", "remove it", "topology")
+    if "dual-channel-replication-enabled" in flags and (spec.replica_count or spec.change.surge):
+        reason = "so replicas would copy with SYNC, which the user `replication` may not run"
+        yield refuse(f"{at}dual-channel-replication-enabled", True, reason, "remove it", "replicas")
     timeout, period = text.get("repl-timeout", "60"), text.get("repl-ping-replica-period", "10")
     if timeout.isdecimal() and period.isdecimal() and int(timeout) <= int(period):
         path = "repl-timeout" if "repl-timeout" in text else "repl-ping-replica-period"

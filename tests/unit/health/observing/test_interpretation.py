@@ -62,7 +62,14 @@ def test_the_guards_of_a_node_that_has_just_started_do_not_count():
 def test_nodes_are_compared_with_the_servers_form_of_a_user():
     spec = spec_of(users={"orders": "%R~orders:* %W~orders:* +get"})
     plan = make_plan(spec, "shop", addressing(7)).interpreted(interpreted(spec, users={"orders": "~orders:* -@all +get"}))
-    assert outputs.inventory(plan, "", "")["users"]["data"]["orders"] == "~orders:* -@all +get"
+    assert outputs.inventory(plan, "", "")["users"]["data"]["orders"] == "~orders:* +get"
+
+
+def test_the_order_in_which_a_server_lists_commands_does_not_reach_the_inventory():
+    spec = spec_of(users={"orders": "%R~a %W~a +get +set (+get ~b)"})
+    for commands in ("+get +set", "+set +get"):
+        listed = {"orders": f"~a &* -@all {commands} (~b &* -@all +get)"}
+        assert interpreted(spec, users=listed).users == {"orders": "&* ~a +get +set (&* ~b +get)"}
 
 
 def test_rules_that_the_server_could_not_read_again_are_refused():
