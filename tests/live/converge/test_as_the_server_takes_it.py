@@ -144,6 +144,12 @@ def test_an_idle_connection_keeps_its_database_and_its_transaction(tmp_path, pyt
         stack.script("status").ok()
 
 
+def test_a_benchmark_survives_a_timeout_while_it_writes_its_keys(tmp_path, pytestconfig):
+    spec = {**SMALL, "topology": "standalone", "parameters": {"timeout": 1}}
+    with running_stack("slow-fill", spec, tmp_path, pytestconfig) as stack:
+        stack.script("benchmark", "--keys", "100000", "--seconds", "1").ok()
+
+
 def test_a_migration_between_servers_with_a_timeout_survives_a_quiet_time(tmp_path, pytestconfig):
     spec = {**SMALL, "topology": "standalone", "parameters": {"timeout": 1}}
     options = ("--timeout", "1", "--save", "", "--repl-diskless-sync-delay", "3")

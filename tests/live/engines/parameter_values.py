@@ -6,7 +6,15 @@ from topologies.spec.load import parse_spec
 from topologies.spec.server_parameters import Parameter, parameter_defaults, parameter_table
 
 LARGEST = 2**63 - 1
-PREVENT_START = ("activedefrag", "databases", "cluster-databases", "io-threads", "array-sparse-kmin", "array-sparse-kmax")
+PREVENT_START = (
+    "activedefrag",
+    "databases",
+    "cluster-databases",
+    "io-threads",
+    "mptcp",
+    "array-sparse-kmin",
+    "array-sparse-kmax",
+)
 """With one of their limits, a server may not start."""
 TEXTS = {
     "availability-zone": ["zone-a"],

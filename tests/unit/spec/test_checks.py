@@ -447,6 +447,12 @@ REFUSED: list[tuple[str, dict[str, Any], dict[str, Any], str]] = [
         "not run; remove it",
     ),
     (
+        "replication",
+        {"engine": {"name": "valkey"}, "parameters": {"repl-mptcp": True, "mptcp": True}},
+        {"engine": {"name": "valkey"}, "parameters": {"repl-mptcp": True}},
+        "parameters.repl-mptcp is true but primaries do not listen with MPTCP; add mptcp: yes, or remove it",
+    ),
+    (
         "cluster",
         {"parameters": {"cluster-replica-no-failover": "no"}},
         {"parameters": {"cluster-replica-no-failover": "yes"}},

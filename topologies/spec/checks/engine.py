@@ -75,6 +75,8 @@ def traps_in_parameters(spec: Spec) -> Iterator[SpecFinding]:
     if "dual-channel-replication-enabled" in flags and (spec.replica_count or spec.change.surge):
         reason = "so replicas would copy with SYNC, which the user `replication` may not run"
         yield refuse(f"{at}dual-channel-replication-enabled", True, reason, "remove it", "replicas")
+    if "repl-mptcp" in flags and "mptcp" not in flags:  # with both, a kernel without MPTCP shows when the server starts
+        yield refuse(f"{at}repl-mptcp", True, "but primaries do not listen with MPTCP", "add mptcp: yes, or remove it")
     timeout, period = text.get("repl-timeout", "60"), text.get("repl-ping-replica-period", "10")
     if timeout.isdecimal() and period.isdecimal() and int(timeout) <= int(period):
         path = "repl-timeout" if "repl-timeout" in text else "repl-ping-replica-period"

@@ -49,15 +49,30 @@ class _Connection:
     """A connection to one node, with the requests that it sends in turn."""
 
     def __init__(self, settings: Mapping[str, Any], address: Sequence[Any], requests: Sequence[tuple[bool, bytes]]) -> None:
-        self.socket = open_socket((address[0], address[1]), TIMEOUTS, settings["ca"])
-        self.socket.sendall(packed(b"AUTH", settings["username"].encode(), settings["password"].encode()))
-        if not self.socket.recv(REPLY_BYTES).startswith(b"+OK"):
-            raise SystemExit(f"{address[0]}:{address[1]} refuses user {settings['username']}")
+        self._settings = settings
+        self._address = (address[0], address[1])
+        self._open()
         self._requests = requests
         self._next = random.randrange(len(requests))  # noqa: S311 - no secret
         self.is_read = False
         self.planned = 0.0
         self.reply = b""
+
+    def _open(self) -> None:
+        settings = self._settings
+        self.socket = open_socket(self._address, TIMEOUTS, settings["ca"])
+        self.socket.sendall(packed(b"AUTH", settings["username"].encode(), settings["password"].encode()))
+        if not self.socket.recv(REPLY_BYTES).startswith(b"+OK"):
+            raise SystemExit(f"{self._address[0]}:{self._address[1]} refuses user {settings['username']}")
+
+    def ensure_open(self) -> None:
+        """Connect again if the server's `timeout` has closed the connection, as it may while others write the keys."""
+        with suppress(OSError):
+            self.socket.sendall(packed(b"PING"))
+            if self.socket.recv(REPLY_BYTES):
+                return
+        self.socket.close()
+        self._open()
 
     def send(self, planned: float) -> None:
         """Send the next request, which was due at `planned`."""
@@ -110,6 +125,7 @@ class LoadAgent:
     def _send_all(self, requests: Mapping[str, Sequence[bytes]]) -> dict[str, Any]:
         """Send requests one by one. The first connections lead to one node each, in sorted order."""
         for connection, node in zip(self._connections, sorted(requests), strict=False):
+            connection.ensure_open()
             for request in requests[node]:
                 connection.socket.sendall(request)
                 reply = connection.socket.recv(REPLY_BYTES)
@@ -119,6 +135,8 @@ class LoadAgent:
 
     def measure(self, seconds: float) -> dict[str, Any]:
         """Send requests for some seconds. With a rate, a request counts from when it was due, not from when it was sent."""
+        for connection in self._connections:
+            connection.ensure_open()
         interval = len(self._connections) / self._settings["rate"] if self._settings["rate"] else 0.0
         found: dict[bool, Counter[int]] = {True: Counter(), False: Counter()}
         errors: Counter[str] = Counter()
