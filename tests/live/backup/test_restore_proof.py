@@ -14,7 +14,7 @@ from tests.live.harness import engine, throw_away_stack
 from tests.live.ledger import fill, lost, wait_until_durable
 from topologies.backup.job.protocol import Create, Show
 from topologies.backup.job.run_job import run_job
-from topologies.backup.restore.by_files import OPEN, restore_by_files
+from topologies.backup.restore.by_files import OPEN, _Restore, restore_by_files
 from topologies.backup.restore.digest_check import verify_digest
 from topologies.backup.restore.options import RestoreOptions
 from topologies.docker.containers.node_containers import Containers
@@ -117,7 +117,7 @@ TOO_OLD = "Currently unable to failover: Disconnected from"
         pytest.param({**SPEC, "sentinel": {"down_after_seconds": 2}}, "-failover-abort-no-good-slave", id="sentinel"),
     ],
 )
-def test_an_empty_replica_does_not_take_over_from_a_primary_that_is_open_already(spec, refusal):
+def test_an_empty_replica_does_not_take_over_from_a_primary_that_is_open_already(spec, refusal, monkeypatch):
     with throwaway_stack(spec) as made, backups_of(made.access) as backups:
         access, inventory = made.access, made.access.inventory
         ledger = fill(access, "kept", 50)
@@ -128,6 +128,17 @@ def test_an_empty_replica_does_not_take_over_from_a_primary_that_is_open_already
 
         def has_refused():
             return any(refusal.encode() in container.logs() for container in containers)
+
+        start_others = _Restore._start_others
+
+        def start_slow_copies(restore):
+            """As with much data, the replicas of a cluster still copy when it opens."""
+            if inventory.cluster and not has_refused():
+                with Fleet(access) as fleet:
+                    fleet.each(lambda link: link.ask("CONFIG", "SET", "rdb-key-save-delay", 500_000))
+            start_others(restore)
+
+        monkeypatch.setattr(_Restore, "_start_others", start_slow_copies)
 
         def freeze_primary(line):
             if line != OPEN:

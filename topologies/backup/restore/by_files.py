@@ -10,10 +10,11 @@ new. The same command then does everything again.
 
 import logging
 import time
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from dataclasses import dataclass, field, replace
+from functools import partial
 
 import redis
 
@@ -167,9 +168,13 @@ class _Restore:
         self._result.loaded_seconds = self._seconds()
         if self._options.proof == "none":
             self._open_primaries()
-        _await_serving(self._access, self._primaries, ANSWER_SECONDS)
+        _await_cluster(self._access, partial(not_accepted, primaries=self._primaries))
+        is_proven = self._options.proof in ("files", "files and digest") and self._is_proven_by_files(self._await_loaded(checked))
+        if self._may_start_replicas_early():
+            self._start_others()  # the replicas copy while the primaries wait 2 s after their start, as in every cluster
+        _await_cluster(self._access, partial(not_serving, primaries=self._primaries))
         if self._options.proof != "none":
-            self._prove(checked)
+            self._prove(is_proven)
         self._finish()
         self._subtract_expired()
         return self._result
@@ -245,14 +250,21 @@ class _Restore:
         infos = _await_loaded(self._access, self._files, self._report)
         return {name: LoadedNode(info, name in checked, _has_aof(self._inventory)) for name, info in infos.items()}
 
-    def _prove(self, checked: Collection[str]) -> None:
-        """Verify the data by the loaded files if possible, else by its digest. Raises CheckFailed for a mismatch."""
+    def _may_start_replicas_early(self) -> bool:
+        """Other shards may be about to declare the primary of a single restored shard failed.
+
+        With "files and digest", the replicas would copy while the clock is stopped.
+        """
+        options = self._options
+        return self._inventory.topology == "cluster" and options.shard is None and options.proof != "files and digest"
+
+    def _prove(self, is_proven_by_files: bool) -> None:
+        """Verify the data by its digest, unless its files prove it. Raises CheckFailed for a mismatch."""
         result = self._result
-        proof = self._options.proof
-        if proof == "digest" or not self._is_proven_by_files(self._await_loaded(checked)):
+        if not is_proven_by_files:
             self._start_others()  # the replicas copy meanwhile
             _verify(result, self._manifest, self._access, self._report)
-        elif proof == "files and digest":
+        elif self._options.proof == "files and digest":
             paused = time.monotonic()
             _verify(result, self._manifest, self._access, self._report)
             self._began += time.monotonic() - paused
@@ -422,32 +434,41 @@ def _count_keys(loaded: Mapping[str, LoadedNode], files: Mapping[str, ShardRecor
     return {name: node.keys for name, node in loaded.items()}
 
 
-def _await_serving(access: Access, primaries: Collection[NodeEntry], seconds: float) -> None:
-    """Wait until a cluster serves the slots of restored primaries. Before that, no script can read keys there.
-
-    And a replica that starts while others still take its primary for failed could be promoted, without any data.
-    """
+def _await_cluster(access: Access, waiting_for: Callable[[Observation], list[str]]) -> None:
     cluster = access.inventory.cluster
-    seconds += 3 * cluster.node_timeout_ms / 1000 if cluster else 0  # peers clear the FAIL flag after two node timeouts
+    flag_seconds = 3 * cluster.node_timeout_ms / 1000 if cluster else 0  # peers clear the FAIL flag after two node timeouts
     wait_until(
         "the cluster to accept the restored primaries",
-        lambda: ", ".join(not_serving(observe_stack(access), primaries)),
-        round(seconds),
+        lambda: ", ".join(waiting_for(observe_stack(access))),
+        round(ANSWER_SECONDS + flag_seconds),
         POLL_SECONDS,
         remedy=Remedy.STATUS(access.inventory.stack),
     )
 
 
-def not_serving(observation: Observation, primaries: Collection[NodeEntry]) -> list[str]:
-    """Those of `primaries` that do not answer, or that a cluster takes for failed. Pure."""
+def not_accepted(observation: Observation, primaries: Collection[NodeEntry]) -> list[str]:
+    """Those of `primaries` that do not answer, or that a cluster takes for failed. Pure.
+
+    A replica that starts meanwhile could be promoted, without any data.
+    """
     views = [node.cluster for node in observation.nodes if node.cluster]
 
-    def is_accepted(view: ClusterView) -> bool:
-        lines = [line for other in views if (line := other.knows(view.my_id))]
-        return view.state_ok and not any(line.is_failing for line in lines)
+    def is_doubted(view: ClusterView) -> bool:
+        lines = [other.knows(view.my_id) for other in views]
+        return any(line.is_failing for line in lines if line)
 
     states = [observation.of(node.name) for node in primaries]
-    return [one.name for one in states if not one.reachable or (one.cluster and not is_accepted(one.cluster))]
+    return [state.name for state in states if not state.reachable or (state.cluster and is_doubted(state.cluster))]
+
+
+def not_serving(observation: Observation, primaries: Collection[NodeEntry]) -> list[str]:
+    """Those of `primaries` that are not accepted, or that refuse commands for their slots. Pure."""
+    waiting = not_accepted(observation, primaries)
+    for node in primaries:
+        view = observation.of(node.name).cluster
+        if view and not view.state_ok and node.name not in waiting:
+            waiting.append(node.name)
+    return waiting
 
 
 def _verify(result: FileRestoreResult, manifest: Manifest, access: Access, report: Report) -> None:
