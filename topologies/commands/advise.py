@@ -13,6 +13,7 @@ from topologies.errors import ExitCode
 from topologies.remedies import Remedy
 from topologies.util.byte_sizes import format_bytes
 lazy from topologies.commands._console import new_table
+lazy from topologies.commands._working import working
 lazy from topologies.tuning.collect import collect
 lazy from topologies.tuning.html_report import milliseconds, save
 lazy from topologies.tuning.key_groups import readable
@@ -38,7 +39,8 @@ def main(
     access = stack.access()
     if not as_json:
         make_console(stderr=True).print(f"looking at {stack} for {seconds:g} s", markup=False)
-    found = build_report(collect(access, seconds), access.inventory.spec)
+    with working():
+        found = build_report(collect(access, seconds), access.inventory.spec)
     if report is not None:
         path = save(found, report)
         make_console(stderr=True).print(f"report: {path}", markup=False)
