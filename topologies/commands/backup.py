@@ -42,16 +42,15 @@ lazy from topologies.backup.job import protocol
 lazy from topologies.backup.job.protocol import Transfer, Watch
 lazy from topologies.backup.job.run_job import JobContainer, run_job
 lazy from topologies.backup.rehearsal_result import Rehearsal
-lazy from topologies.backup.repository.manifest import Manifest
-lazy from topologies.backup.restore.digest_check import not_compared, verify_digest
+lazy from topologies.backup.restore.digest_check import not_compared
 lazy from topologies.backup.restore.rehearsal import opened_with_key, rehearse
 lazy from topologies.backup.stack_backups import StackBackups
-lazy from topologies.backup.verified_backup import create_verified
+lazy from topologies.backup.verified_backup import create_verified, verify_with_digest
 lazy from topologies.commands._backup_tables import print_backup, print_backups, print_export
+lazy from topologies.commands._working import working
 lazy from topologies.data.digest import Comparison, compare_copies, of_data
 lazy from topologies.drills.report import rehearsal as rehearsal_report
 lazy from topologies.stack.stack import Stack
-lazy from topologies.util.progress import Report
 lazy from topologies.util.user_files import read_piped_text, read_user_text
 
 app = new_app(no_args_is_help=True)
@@ -113,9 +112,9 @@ def list_command(context: typer.Context, stack: NameOption = None, as_json: Json
 
 
 def _with_rehearsals[T](backups: StackBackups, request: protocol.Request[T]) -> tuple[T, list[Rehearsal]]:
-    with closing(JobContainer()) as job:
-        rehearsals = run_job(backups, protocol.ListRehearsals(), make_console(stderr=True).print, container=job)
-        return run_job(backups, request, container=job), rehearsals
+    with working() as report, closing(JobContainer()) as job:
+        rehearsals = run_job(backups, protocol.ListRehearsals(), report, container=job)
+        return run_job(backups, request, report, container=job), rehearsals
 
 
 @app.command("show")
@@ -143,7 +142,8 @@ def export_command(
 ) -> None:
     """Write a backup as plain RDB files, one for each shard, and check them."""
     backups = backups_of(stack_of(context, stack))
-    export = export_backup(backups, backup, folder, make_console(stderr=True).print, loads_data=digest)
+    with working() as report:
+        export = export_backup(backups, backup, folder, report, loads_data=digest)
     if as_json:
         print_json(TypeAdapter(BackupExport).dump_python(export, mode="json"))
     else:
@@ -171,17 +171,18 @@ def verify_command(
 ) -> None:  # fmt: skip
     """Read a backup completely, and compare its checksums and digest."""
     backups = backups_of(stack_of(context, stack))
-    console = make_console(stderr=True)
-    done = run_job(backups, protocol.Verify(backup, loads_data=digest and backups.access is not None), console.print)
-    outcome, proof = "only checksums were compared", None
-    if digest and backups.access is None:
-        console.print(f"stack {backups.stack} is not up, so only checksums were compared")
-    elif digest:
-        made = run_job(backups, protocol.Show(done.id))
-        proof = proven(backups, made, console.print)
-        run_job(backups, protocol.Record(done.id, "verification", "passed", asdict(done)))
-        comparison = compare_copies(of_data(made.digest), of_data(proof)) if made.digest else None
+    if digest and backups.access:
+        with working() as report:
+            done, manifest, found = verify_with_digest(backups, backups.access, backup, report)
+        proof = found.to_data()
+        comparison = compare_copies(of_data(manifest.digest), found) if manifest.digest else None
         outcome = f"{proof['keys']:,} keys loaded, {digest_outcome(comparison)}"
+    else:
+        with working() as report:
+            done = run_job(backups, protocol.Verify(backup), report)
+        outcome, proof = "only checksums were compared", None
+        if digest:
+            report(f"stack {backups.stack} is not up, so only checksums were compared")
     if as_json:
         print_json(asdict(done) | ({"digest": proof} if proof else {}))
         return
@@ -195,12 +196,6 @@ def digest_outcome(comparison: Comparison | None) -> str:
     return f"digest compared{not_compared(comparison.left_out, comparison.left_out_fields, comparison.left_out_values)}"
 
 
-def proven(backups: StackBackups, made: Manifest, report: Report) -> dict[str, Any]:
-    """Compute a backup's digest, and compare it with the catalogue's or store it there. The stack must be up."""
-    assert backups.access is not None  # noqa: S101 - callers ask first
-    return verify_digest(backups, backups.access.inventory, made, report).to_data()
-
-
 @app.command("check")
 def check_command(
     context: typer.Context,
@@ -209,7 +204,9 @@ def check_command(
     as_json: JsonOption = False,
 ) -> ExitCode:
     """Check the backups of a stack; exits with 10 when a check fails."""
-    found = run_job(backups_of(stack_of(context, stack)), protocol.Check(read_data), make_console(stderr=True).print)
+    backups = backups_of(stack_of(context, stack))
+    with working() as report:
+        found = run_job(backups, protocol.Check(read_data), report)
     if as_json:
         print_json([asdict(check) for check in found])
     for one in () if as_json else found:
@@ -237,7 +234,9 @@ def prune_command(
     as_json: JsonOption = False,
 ) -> None:
     """Remove the backups that the retention does not keep; the same report with and without --dry-run."""
-    judged = run_job(backups_of(stack_of(context, stack)), protocol.Prune(dry_run), make_console(stderr=True).print)
+    backups = backups_of(stack_of(context, stack))
+    with working() as report:
+        judged = run_job(backups, protocol.Prune(dry_run), report)
     if as_json:
         print_json([asdict(decision) for decision in judged])
         return

@@ -60,9 +60,12 @@ def test_a_backup_is_verified_on_a_disk_that_is_too_small_for_its_copies(start, 
     small = engine().volumes.create(f"{stack.name}-small", driver_opts={"type": "tmpfs", "device": "tmpfs", "o": "size=4k"})
     monkeypatch.setattr(verified_backup, "temporary_volume", lambda *_: nullcontext(small.name))
     try:
-        made = verified_backup.create_verified(StackBackups(stack.name, BackupSettings(), access), access, lines.append, None)
+        backups = StackBackups(stack.name, BackupSettings(), access)
+        made = verified_backup.create_verified(backups, access, lines.append, None)
+        _, _, digest = verified_backup.verify_with_digest(backups, access, made.id, print)
     finally:
         stack.remove_volume(small.name)
-    assert made.digest["keys"] == 300
+    assert made.digest["keys"] == digest.all.keys == 300
+    assert json.loads(stack.script("backup", "list", "--json").ok().output)[0]["verified"]
     said = "\n".join(lines)
     assert said.index(READ_BACK) < said.index(LOADING.decode())

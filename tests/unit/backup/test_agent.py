@@ -31,7 +31,7 @@ class Simulation:
         self.errors: dict[str, ToolkitError] = {}
         self.attempts: list[tuple[str, datetime]] = []
         self.time = NOON
-        monkeypatch.setattr(agent, "do_create", lambda *_: self.attempt("create"))
+        monkeypatch.setattr(agent, "create_with_lock", lambda *_: self.attempt("create"))
         monkeypatch.setattr(verification, "verify", lambda *_: self.attempt("verify"))
         monkeypatch.setattr(pruning, "prune", lambda *_, **__: self.attempt("prune"))
 
@@ -106,7 +106,7 @@ def test_a_step_that_ended_the_agent_is_not_repeated_at_once(simulation: Simulat
     def die(*_: object) -> None:
         raise SystemExit
 
-    monkeypatch.setattr(agent, "do_create", die)
+    monkeypatch.setattr(agent, "create_with_lock", die)
     simulation.run(timedelta(hours=15))
     with pytest.raises(SystemExit):
         simulation.run(timedelta(hours=1))

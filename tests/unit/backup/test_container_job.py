@@ -9,10 +9,10 @@ from typing import cast
 
 import pytest
 
+from topologies.backup.job import creation, shard_snapshots
 from topologies.backup.job import main as container_job
-from topologies.backup.job import shard_snapshots
+from topologies.backup.job.creation import interrupted_snapshots
 from topologies.backup.job.job_context import JobContext
-from topologies.backup.job.main import interrupted_snapshots
 from topologies.backup.job.protocol import Create
 from topologies.backup.repository.catalogue import BackupEntry
 from topologies.backup.repository.failed_readings import FailedReadings
@@ -81,10 +81,10 @@ def test_a_repository_that_is_gone_is_not_replaced_by_a_new_one(tmp_path: Path, 
         )  # fmt: skip
         container_job.do_create(cast(JobContext, job), Create())
 
-    monkeypatch.setattr(container_job, "leave_processors_to_servers", lambda: None)
-    monkeypatch.setattr(container_job, "yield_to_servers", lambda _: None)
-    monkeypatch.setattr(container_job, "ensure_password", lambda _: False)
-    monkeypatch.setattr(container_job, "create_with_retry", lambda *_, **__: made)
+    monkeypatch.setattr(creation, "leave_processors_to_servers", lambda: None)
+    monkeypatch.setattr(creation, "yield_to_servers", lambda _: None)
+    monkeypatch.setattr(creation, "ensure_password", lambda _: False)
+    monkeypatch.setattr(creation, "create_with_retry", lambda *_, **__: made)
     create("/mnt/backups")
     with pytest.raises(Unreachable, match="is its disk mounted"):
         create("/mnt/backups")

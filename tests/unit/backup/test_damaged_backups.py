@@ -11,7 +11,8 @@ import pytest
 from tests.unit.backup.test_backup_parts import manifest, record
 from topologies.backup.job import main as container_job
 from topologies.backup.job.job_context import JobContext
-from topologies.backup.job.protocol import Accept, Check, JobSetup, ListBackups, Prune, Verify
+from topologies.backup.job.protocol import Accept, Check, JobSetup, ListBackups, Prune, Verify, VerifyAndCopy
+from topologies.backup.job.snapshot_copies import SnapshotCopies
 from topologies.backup.repository import checks, pruning, verification
 from topologies.backup.repository.catalogue import DATA_STEP, MANIFEST_FILE, BackupEntry, shard_file
 from topologies.backup.repository.home import BackupHome
@@ -260,7 +261,8 @@ def test_right_checksums_do_not_clear_failed_data_but_accepting_it_does(session,
     verification.record(session, "20260101", "verification", "failed", {"reason": "it cannot be loaded", "step": DATA_STEP})
     with pytest.raises(CheckFailed, match="its data failed"):
         verify(session, Verify("latest"))
-    verify(session, Verify("latest", loads_data=True))  # as if the digest were interrupted
+    monkeypatch.setattr(verification, "SnapshotCopies", lambda **_: SnapshotCopies())
+    verification.verify_and_copy(session, VerifyAndCopy("latest"))  # as if the digest were interrupted
     assert states(session) == {"20260101": "damaged"}
     verification.accept(session, Accept("20260101"))
     assert states(session) == {"20260101": "complete"}

@@ -20,8 +20,9 @@ JOB = """
 import json, sys
 from unittest.mock import MagicMock
 from topologies.backup.job import main
+from topologies.backup.restore import exchange_files
 sys.stdin.buffer.readline()
-main.BackupHome, main.JobContext, main.exchange = MagicMock(), MagicMock(), lambda *_: {"node": "stamp"}
+main.BackupHome, main.JobContext, exchange_files.exchange = MagicMock(), MagicMock(), lambda *_: {"node": "stamp"}
 main.JobContext().found.return_value = json.loads(sys.argv[1])
 main.main()
 """
@@ -68,3 +69,10 @@ def test_a_waiting_job_ends_by_itself_when_its_input_ends():
         by_files.choose_backup(BACKUPS, ACCESS, "latest", job)
         process = job._process
     assert process.returncode == 0
+
+
+@pytest.mark.usefixtures("started")
+def test_a_waiting_job_ends_even_if_it_misses_its_own_signal(monkeypatch):
+    deaf = JOB.replace("main.main()", "main.os.kill = lambda *_: None; main.main()")
+    monkeypatch.setattr(jobs, "run_command", lambda _: [sys.executable, "-c", deaf, manifest(WHOLE).model_dump_json()])
+    test_a_waiting_job_ends_by_itself_when_its_input_ends()

@@ -7,7 +7,7 @@ import pytest
 from tests.unit.backup.test_backup_parts import CLUSTER_SLOTS, manifest, record
 from tests.unit.backup.test_damaged_backups import DATA, WHOLE, Disk, Fake
 from topologies.backup.agent.health import judge
-from topologies.backup.job import main
+from topologies.backup.job import creation
 from topologies.backup.job.create import store_manifest
 from topologies.backup.job.job_context import JobContext
 from topologies.backup.job.protocol import Accept, Check, JobSetup, Prune
@@ -79,9 +79,9 @@ class Machine(JobContext):
             store_manifest(self.repository, judged, self.owner)
             return judged
 
-        self.monkeypatch.setattr(main, "create_with_retry", create)
-        self.monkeypatch.setattr(main, "leave_processors_to_servers", lambda: None)
-        return main._create(self, None, None).id
+        self.monkeypatch.setattr(creation, "create_with_retry", create)
+        self.monkeypatch.setattr(creation, "leave_processors_to_servers", lambda: None)
+        return creation._create(self, None, None).id
 
     def kept(self):
         return [decision.id for decision in pruning.prune(self, Prune(dry_run=True)) if decision.keep]

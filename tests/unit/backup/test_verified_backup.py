@@ -12,6 +12,7 @@ import pytest
 
 from tests.unit.backup.test_digest_check import BACKUPS, SHOP, WHOLE, contents, digest
 from topologies.backup import verified_backup
+from topologies.backup.job.protocol import Verification, VerifyAndCopy
 from topologies.backup.job.snapshot_copies import SnapshotCopies
 from topologies.backup.repository.verification import read_back
 from topologies.backup.restore import digest_check
@@ -96,7 +97,6 @@ def parts(monkeypatch):
         return contents(backups, manifest, shards, report)
 
     monkeypatch.setattr(verified_backup, "temporary_volume", lambda *_: nullcontext("volume"))
-    monkeypatch.setattr(verified_backup, "locks_of", lambda _: digest_check.locks_of("shop"))
     monkeypatch.setattr(verified_backup, "run_job", run_job)
     monkeypatch.setattr(digest_check, "run_job", lambda _, request, **__: found.noted.append((request.kind, request.state)))
     monkeypatch.setattr(digest_check, "digest_snapshot", load)
@@ -126,4 +126,29 @@ def test_a_copy_that_no_server_loads_marks_the_backup_as_damaged(parts):
     parts.load_error = InvalidInput("Wrong signature")
     with pytest.raises(CheckFailed):
         create()
+    assert parts.noted == [("verification", "failed")]
+
+
+def verify(parts, monkeypatch):
+    def run_job(_backups, request, *_, **__):
+        if isinstance(request, VerifyAndCopy):
+            return Verification(WHOLE.id, WHOLE.bytes, 1.0), WHOLE, parts.has_room
+        return parts.noted.append((request.kind, request.state))
+
+    monkeypatch.setattr(verified_backup, "run_job", run_job)
+    return verified_backup.verify_with_digest(BACKUPS, SimpleNamespace(inventory=SHOP), "latest", lambda _: None)
+
+
+@pytest.mark.parametrize(("has_room", "fetched"), [(True, []), (False, [1, 3])])
+def test_a_verification_passes_after_the_digest_of_all_shards(parts, monkeypatch, has_room, fetched):
+    parts.has_room = has_room
+    assert verify(parts, monkeypatch)[2].all.keys == 3
+    assert (parts.noted, parts.fetched) == ([("digest", "passed"), ("verification", "passed")], fetched)
+
+
+@pytest.mark.parametrize("has_room", [True, False])
+def test_right_checksums_do_not_pass_a_backup_that_no_server_loads(parts, monkeypatch, has_room):
+    parts.has_room, parts.load_error = has_room, InvalidInput("Wrong signature")
+    with pytest.raises(CheckFailed):
+        verify(parts, monkeypatch)
     assert parts.noted == [("verification", "failed")]

@@ -18,9 +18,10 @@ from pathlib import Path
 from topologies.backup.agent import metrics
 from topologies.backup.agent.event_notes import note_step
 from topologies.backup.agent.tasks import AgentState, Step, Task
+from topologies.backup.job.creation import create_with_lock
 from topologies.backup.job.job_context import JobContext
-from topologies.backup.job.main import do_create
-from topologies.backup.job.protocol import Create, JobSetup, Prune, Verify
+from topologies.backup.job.protocol import JobSetup, Prune, Verify
+from topologies.backup.job.snapshot_copies import SnapshotCopies
 from topologies.backup.point_in_time import archiver
 from topologies.backup.repository import pruning, verification
 from topologies.backup.repository.catalogue import LATEST
@@ -83,7 +84,7 @@ def work(job: JobContext, clock: Clock = now) -> None:
 
 
 def _create(job: JobContext, state: AgentState) -> AgentState:
-    made = do_create(job, Create())
+    made = create_with_lock(job, SnapshotCopies())
     _log(f"created backup {made.id}")
     note_step(job.home.folder, "create", made.id)
     return state.without("create").with_task("verify", Task()).with_task("prune", Task())

@@ -1,7 +1,11 @@
 """The main program of a backup job: reads its request from standard input, and answers as `protocol.py` says.
 
 One job at a time changes the repository. The kernel releases its lock when the job ends, however it ends.
+
+Handlers that need redis-py import their modules when they run. That takes as long as a short job, and the Python of the
+container has no `lazy import`.
 """
+# ruff: noqa: PLC0415
 
 import contextlib
 import gc
@@ -11,8 +15,8 @@ import signal
 import sys
 import threading
 import time
-from collections.abc import Callable, Iterable, Sequence
-from concurrent.futures import Future, ThreadPoolExecutor
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from functools import partial
 from queue import SimpleQueue
@@ -20,8 +24,7 @@ from typing import Any
 
 from topologies.backup.docker_objects import FILES
 from topologies.backup.job import protocol
-from topologies.backup.job.create import create_with_retry
-from topologies.backup.job.job_context import JobContext, ensure_password, require_new
+from topologies.backup.job.job_context import JobContext
 from topologies.backup.job.protocol import (
     BackupSummary,
     Copied,
@@ -34,37 +37,28 @@ from topologies.backup.job.protocol import (
     Request,
     WantedFile,
 )
-from topologies.backup.job.resource_limits import NICE, fitting, is_left_to_servers, leave_processors_to_servers, yield_to_servers
+from topologies.backup.job.resource_limits import fitting, is_left_to_servers, leave_processors_to_servers
 from topologies.backup.job.snapshot_copies import SnapshotCopies, give_to_scratch_servers
-from topologies.backup.point_in_time.archive_repository import ArchiveRepository, owners
-from topologies.backup.point_in_time.archiver import archive_repository
-from topologies.backup.point_in_time.missing_pieces import describe_missing, without_files
 from topologies.backup.point_in_time.restore_plan import NodeArchive
-from topologies.backup.repository import checks, pruning, rehearsals, verification
+from topologies.backup.repository import pruning, rehearsals, verification
 from topologies.backup.repository.catalogue import BackupEntry
 from topologies.backup.repository.exported_key import export_key, import_key
-from topologies.backup.repository.failed_readings import ARCHIVE
-from topologies.backup.repository.home import BEGUN, BackupHome
+from topologies.backup.repository.home import BackupHome
 from topologies.backup.repository.manifest import Manifest
-from topologies.backup.repository.restic import NoRepository
 from topologies.backup.repository.stale_locks import job_is_alive, remove_abandoned_locks
-from topologies.backup.repository.suspect_backups import explain_suspect, shrinkage, trusted
-from topologies.backup.restore.exchange_files import exchange
 from topologies.backup.restore.read_files import read_files
-from topologies.data.append_only_rewrite import rewrite_in_place
 from topologies.data.scratch_content import SNAPSHOT
 from topologies.errors import Busy, CheckFailed, ExitCode, ToolkitError, Unreachable
-from topologies.remedies import Remedy
-from topologies.stack.inventory import Access
 from topologies.util.byte_sizes import format_bytes
-from topologies.util.plural import plural
 
 END_SECONDS = 5.0
 """Grace period after an interrupt. When this process exits, the container stops, and restic with it."""
 HEARTBEAT_SECONDS = 10.0
+PROGRESS_SECONDS = 2.0
 _CONFIRMED = threading.Event()
 """Set when the caller confirms the second half of the job."""
 _NEXT_REQUESTS = SimpleQueue[bytes]()
+_NO_REQUEST = b""
 _OUTPUT = threading.Lock()
 
 
@@ -81,77 +75,23 @@ def do_create_and_copy(job: JobContext, _request: protocol.CreateAndCopy) -> Man
 
 
 def _create_with_lock(job: JobContext, copies: SnapshotCopies) -> Manifest:
-    access = job.access()
-    yield_to_servers(NICE)
-    with job.home.lock("create"):
-        try:
-            return _create(job, access, copies)
-        except Busy:
-            raise
-        except ToolkitError as error:
-            job.home.note(last_failure={"at": time.time(), "reason": str(error)})
-            raise
+    from topologies.backup.job.creation import create_with_lock
 
-
-def _create(job: JobContext, access: Access, copies: SnapshotCopies) -> Manifest:
-    """Make a backup, and remove what interrupted runs left in the repository."""
-    home = job.home
-    before = home.next_id()
-    if not ensure_password(job):
-        require_new(home.status().get("repository"), job.settings, job.stack)
-        job.repository.init()
-        home.note_stored(job.settings.repository, ())
-        job.failed_readings.lift(*job.failed_readings.all().keys() - {ARCHIVE})
-    else:
-        remove_abandoned_locks(job)
-    with ThreadPoolExecutor(1) as beside:
-        # restic is slow to start, so the catalogue is read while the snapshots are taken.
-        known = beside.submit(job.entries)
-        judge = partial(_suspicion, job, beside.submit(lambda: _baseline(job, known.result())))
-        leave_processors_to_servers()  # not the thread beside: its restic would hold up the snapshots
-        home.note(**{BEGUN: True})
-        made = create_with_retry(access, job.settings, job.repository, home.next_id, job.report, job.watch, judge, copies=copies)
-        success = {"at": made.ended, "id": made.id, "suspicion": made.suspicion}
-        home.note_stored(job.settings.repository, [*home.stored_backups(job.settings.repository), made.id])
-        home.note(last_success=success, last_failure=None, repository=job.settings.repository)
-        if made.suspicion:
-            job.report(f"warning: {explain_suspect(job.stack, made.id, made.suspicion)!s}")
-        try:
-            _remove_interrupted(job, interrupted_snapshots(job.own_entries(known.result()), before))
-            home.note(**{BEGUN: False})
-        except ToolkitError as error:  # the backup is made, and the next run sweeps
-            job.report(f"the snapshots of interrupted runs were not removed: {error!s}")
-    return made
-
-
-def _baseline(job: JobContext, known: Sequence[BackupEntry]) -> Manifest | None:
-    """The backup that a new one is compared with."""
-    return next(filter(None, map(job.intact_manifest, trusted(known, job.owner))), None)
-
-
-def _suspicion(job: JobContext, baseline: Future[Manifest | None], made: Manifest) -> str:
-    try:
-        earlier = baseline.result()
-    except ToolkitError as error:  # trouble with old backups must not prevent a new one
-        return f"it could not be compared with earlier backups ({error!s})"
-    return shrinkage(made, earlier, job.settings.max_shrink_percent) if earlier else ""
-
-
-def interrupted_snapshots(known: Iterable[BackupEntry], before: str) -> list[str]:
-    """The snapshots of interrupted runs that began before the backup `before`. Pure."""
-    return [one for entry in known if entry.state == "unfinished" and entry.id < before for one in entry.snapshots]
-
-
-def _remove_interrupted(job: JobContext, snapshots: Sequence[str]) -> None:
-    """Remove the snapshots of interrupted runs. With the lock held no other run is going on."""
-    if snapshots:
-        remove_abandoned_locks(job)
-        job.repository.forget(snapshots)
-        job.report(f"removed {plural(len(snapshots), 'snapshot')} of interrupted runs")
+    return create_with_lock(job, copies)
 
 
 def do_list(job: JobContext, _request: protocol.ListBackups) -> list[BackupSummary]:
-    return [_summary(job, entry) for entry in job.entries()]
+    """Each manifest that this machine has not read before takes two starts of restic."""
+    entries = job.entries()
+    rows: list[BackupSummary] = []
+    reported_at = time.monotonic()
+    with ThreadPoolExecutor(verification.READ_WIDTH) as pool:
+        for row in pool.map(partial(_summary, job), entries):
+            rows.append(row)
+            if time.monotonic() - reported_at > PROGRESS_SECONDS:
+                reported_at = time.monotonic()
+                job.report(f"read {len(rows)} of {len(entries)} backups")
+    return rows
 
 
 def _summary(job: JobContext, entry: BackupEntry) -> BackupSummary:
@@ -198,6 +138,8 @@ class _Caller:
 
 
 def do_exchange(job: JobContext, request: protocol.Exchange) -> dict[str, str]:
+    from topologies.backup.restore.exchange_files import exchange
+
     job.require_repository()
     with verification.restoring(job, request.backup):
         return exchange(request, partial(read_files, job, request.wanted), _Caller())
@@ -276,34 +218,22 @@ def do_last_rehearsal(job: JobContext, _request: protocol.LastRehearsal) -> floa
     return float(last["at"]) if last else None
 
 
+def do_check(job: JobContext, request: protocol.Check) -> list[protocol.BackupCheck]:
+    from topologies.backup.repository.checks import check
+
+    return check(job, request)
+
+
 def do_list_archives(job: JobContext, _request: protocol.ListArchives) -> dict[str, list[NodeArchive]]:
-    job.require_password()
-    repository = archive_repository(job)
-    try:
-        found = owners(repository, job.stack)
-    except NoRepository:
-        missing = f"there is no archive at {repository.place} yet; with backup.point_in_time, the backup agent creates it"
-        raise NoRepository(missing, Remedy.STATUS(when="to see what it is doing")) from None
-    archives = {}
-    for owner in found:
-        index, lost = ArchiveRepository(repository, job.stack, owner).load_with_missing()
-        if lost:
-            job.report(f"warning: {describe_missing(lost)}")
-        archives[owner] = without_files(index.archives.values(), lost)
-    return archives
+    from topologies.backup.job.archive_requests import list_archives
+
+    return list_archives(job)
 
 
 def do_extract_moment(job: JobContext, request: protocol.ExtractMoment) -> None:
-    job.require_password()
-    archive = ArchiveRepository(archive_repository(job), job.stack, request.owner)
-    archive.fetch_moment(request.wanted, request.bases, FILES, job.report)
-    for name, text in request.manifests.items():
-        (FILES / name).write_text(text)
-    try:
-        rewrite_in_place([FILES / name for name in request.wanted])
-    except OSError as error:
-        raise Unreachable(f"the append-only files cannot be written for a scratch server: {error.strerror}") from None
-    give_to_scratch_servers(FILES)
+    from topologies.backup.job.archive_requests import extract_moment
+
+    extract_moment(job, request)
 
 
 HANDLERS: dict[type[Request[Any]], Callable[[JobContext, Any], object]] = {
@@ -314,7 +244,8 @@ HANDLERS: dict[type[Request[Any]], Callable[[JobContext, Any], object]] = {
     protocol.Show: do_show,
     protocol.Choose: do_choose,
     protocol.Verify: verification.verify,
-    protocol.Check: checks.check,
+    protocol.VerifyAndCopy: verification.verify_and_copy,
+    protocol.Check: do_check,
     protocol.Prune: pruning.prune,
     protocol.Accept: verification.accept,
     protocol.Record: do_record,
@@ -333,6 +264,7 @@ HANDLERS: dict[type[Request[Any]], Callable[[JobContext, Any], object]] = {
 def main() -> None:
     """Carry out the caller's requests. Ends early when standard input ends, because the caller is gone."""
     gc.freeze()  # speeds up exit, which the caller waits for: the GC skips imported objects
+    gc.enable()
     setup = JobSetup.model_validate_json(sys.stdin.buffer.readline())
     request = protocol.decode(sys.stdin.buffer.readline(), Request)
     signal.signal(signal.SIGTERM, _interrupt)
@@ -343,9 +275,10 @@ def main() -> None:
         while True:
             with job_is_alive(job.home) if request.locks_repository else contextlib.nullcontext():
                 _send(Done(HANDLERS[type(request)](job, request)))
-            if request.is_last:
+            line = _NO_REQUEST if request.is_last else _NEXT_REQUESTS.get()
+            if line == _NO_REQUEST:
                 return
-            request = protocol.decode(_NEXT_REQUESTS.get(), Request)
+            request = protocol.decode(line, Request)
     except ToolkitError as error:
         _send(Failed(str(error), int(error.exit_code), tuple(step.stored() for step in error.advice)))
     except KeyboardInterrupt:
@@ -380,3 +313,7 @@ def _follow_stdin() -> None:
         else:
             _NEXT_REQUESTS.put(line)
     os.kill(os.getpid(), signal.SIGTERM)
+    # Python misses a signal that arrives just before the main thread begins to wait, until that wait is over.
+    _NEXT_REQUESTS.put(_NO_REQUEST)
+    time.sleep(END_SECONDS)
+    os._exit(int(ExitCode.INTERRUPTED))

@@ -1,7 +1,7 @@
 """The messages between a command and a backup job in its container. Each is one line of JSON, except a `Chunk`.
 
 The command sends the job's code, a `JobSetup` and a `Request`. The job answers with `Message`s, and ends with `Done` or `Failed`.
-After `Choose`, `CreateAndCopy` and `ListRehearsals`, it waits for a second request.
+After a request that is not `is_last`, it waits for another one.
 Both sides run the same release, so the format may change freely.
 """
 
@@ -169,12 +169,24 @@ class Choose(Request[Manifest]):
 
 @dataclass(frozen=True)
 class Verify(Request[Verification]):
-    """Compare a backup with its checksums. With `loads_data`, the caller goes on to the digest, and records the pass itself."""
+    """Compare a backup with its checksums, and record the outcome."""
 
     is_background = locks_repository = True
     operation = "verification"
     backup: str
-    loads_data: bool = False
+
+
+@dataclass(frozen=True)
+class VerifyAndCopy(Request[tuple[Verification, Manifest, bool]]):
+    """Compare a backup with its checksums, and copy its snapshots to the volume of the scratch servers if there is room.
+
+    The result ends with whether there was. The job then waits for a `Record`: the caller goes on to the digest.
+    """
+
+    is_background = locks_repository = True
+    is_last = False
+    operation = "verification"
+    backup: str
 
 
 @dataclass(frozen=True)
@@ -203,9 +215,10 @@ class Accept(Request[str]):
 
 @dataclass(frozen=True)
 class Record(Request[None]):
-    """Store an outcome in the catalogue."""
+    """Store an outcome in the catalogue. The job then waits for another one."""
 
     locks_repository = True
+    is_last = False
     backup: str
     kind: Literal["verification", "digest", "rehearsal"]
     state: Literal["passed", "failed"]

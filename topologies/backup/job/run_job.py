@@ -74,6 +74,8 @@ from topologies.util.progress import Report
 log = logging.getLogger(__name__)
 
 JOB = "topologies.backup.job.main"
+WITHOUT_COLLECTION = "import gc;gc.disable();"
+"""Collecting garbage would take a sixth of the job's imports. Its `main` turns that on again."""
 JOB_OCTETS = (253, 254)
 """Last octets of the jobs' addresses. They are fixed, because Docker could assign the address of a node that is down."""
 SILENCE_SECONDS = 120.0
@@ -183,8 +185,11 @@ def run_job[T](
                 on_chunk(message)
 
     access = backups.access
-    with mark_operation(access.inventory, request.operation) if access and request.operation else contextlib.nullcontext():
-        answer = (container or JobContainer()).ask(backups, request, handle)
+    with contextlib.ExitStack() as held:
+        if access and request.operation:
+            held.enter_context(mark_operation(access.inventory, request.operation))
+        job = container or held.enter_context(contextlib.closing(JobContainer()))
+        answer = job.ask(backups, request, handle)
     result: T = TypeAdapter(request.result_type()).validate_python(answer.result)
     return result
 
@@ -201,7 +206,7 @@ def job_description(backups: StackBackups, request: Request[Any], number: int) -
         network, address = access.inventory.network.name, access.inventory.network.address(JOB_OCTETS[number])
     return ContainerDescription(
         image=CLIENT_IMAGE,
-        command=["python3", "-c", bootstrap(JOB)],
+        command=["python3", "-c", WITHOUT_COLLECTION + bootstrap(JOB)],
         labels={LABEL: stack, **owned_objects.labels("backup job", stack)},
         name=f"redis-{stack}-backup-job-{number + 1}",
         environment={"HOME": TEMPORARY},

@@ -1,6 +1,6 @@
-"""Copies snapshots to the volume of the scratch servers while they are stored, so that those need not wait for the repository.
+"""Copies snapshots to the volume of the scratch servers while they are stored or verified, which saves fetching them.
 
-The copies only save time. They are dropped when the Docker host has no room for them, and never make a backup fail.
+The copies only save time. They are dropped when the Docker host has no room for them, and never make a job fail.
 """
 
 import contextlib
@@ -9,16 +9,25 @@ import shutil
 import threading
 from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import BinaryIO
+from typing import BinaryIO, Protocol
 
 from topologies.backup.docker_objects import FILES
 from topologies.backup.job.resource_limits import fitting, is_left_to_servers
-from topologies.backup.job.source_nodes import SnapshotSource
 from topologies.backup.repository.manifest import Manifest
 from topologies.data.scratch_content import SNAPSHOT, USER_ID
 
 RESERVE_FACTOR = 2
 """The copies are dropped while twice the servers' part of the disk is free, which is well before a repository there stops."""
+
+
+class Source(Protocol):
+    """A node that sends a snapshot, or the record of a stored one."""
+
+    @property
+    def shard(self) -> int: ...
+
+    @property
+    def used_memory_bytes(self) -> int: ...
 
 
 class SnapshotCopies:
@@ -31,7 +40,7 @@ class SnapshotCopies:
         self._files: dict[int, BinaryIO] = {}
         self._lock = threading.Lock()
 
-    def begin(self, sources: Sequence[SnapshotSource]) -> None:
+    def begin(self, sources: Sequence[Source]) -> None:
         """Start an empty copy for each source, in place of those of an earlier attempt."""
         if self._on_complete is None:
             return

@@ -13,6 +13,7 @@ from typing import Any
 from topologies.backup.job import protocol
 from topologies.backup.job.job_context import JobContext
 from topologies.backup.job.protocol import Verification
+from topologies.backup.job.snapshot_copies import SnapshotCopies
 from topologies.backup.repository.catalogue import BackupEntry, shard_file, tags_of
 from topologies.backup.repository.failed_readings import FailedReading
 from topologies.backup.repository.manifest import Manifest, ShardRecord, gaps, missing_snapshots
@@ -28,15 +29,8 @@ READ_WIDTH = 4
 
 def verify(job: JobContext, request: protocol.Verify) -> Verification:
     """Read a backup completely, and store the result in the catalogue. Raises CheckFailed naming what is damaged or missing."""
-    began = time.time()
     with job.home.lock("verify"):
-        with job.reading_catalogue():
-            entry = job.find(request.backup)
-            remove_abandoned_locks(job)
-        manifest = read_completely(job, entry)
-        done = Verification(entry.id, manifest.bytes, time.time() - began)
-        if request.loads_data:
-            return done
+        entry, _, done = _find_and_read(job, request.backup, SnapshotCopies())
         if entry.is_refuted and entry.has_failed_data:
             raise CheckFailed(
                 f"backup {entry.id} is damaged: its checksums are right, but its data failed the last verification",
@@ -47,7 +41,25 @@ def verify(job: JobContext, request: protocol.Verify) -> Verification:
     return done
 
 
-def read_completely(job: JobContext, entry: BackupEntry) -> Manifest:
+def verify_and_copy(job: JobContext, request: protocol.VerifyAndCopy) -> tuple[Verification, Manifest, bool]:
+    """As `verify`, but only a failure is stored: the backup passes when its data has."""
+    copies = SnapshotCopies(on_complete=lambda _: None)
+    with job.home.lock("verify"):
+        _, manifest, done = _find_and_read(job, request.backup, copies)
+    copies.finish(manifest)
+    return done, manifest, copies.are_complete
+
+
+def _find_and_read(job: JobContext, backup: str, copies: SnapshotCopies) -> tuple[BackupEntry, Manifest, Verification]:
+    began = time.time()
+    with job.reading_catalogue():
+        entry = job.find(backup)
+        remove_abandoned_locks(job)
+    manifest = read_completely(job, entry, copies)
+    return entry, manifest, Verification(entry.id, manifest.bytes, time.time() - began)
+
+
+def read_completely(job: JobContext, entry: BackupEntry, copies: SnapshotCopies | None = None) -> Manifest:
     """Compare every shard of a backup with its manifest. Records each failure, and raises CheckFailed for damage.
 
     The cache is not used, because another machine would not have it.
@@ -58,16 +70,15 @@ def read_completely(job: JobContext, entry: BackupEntry) -> Manifest:
         there = {found.id for found in repository.snapshots(stack=job.stack, set=entry.id)}
         if missing := [*gaps(manifest), *missing_snapshots(manifest, there)]:
             raise CheckFailed("; ".join(missing))
-        for shard in manifest.shards:
-            _verify_shard(job, repository, manifest, shard)
+        _verify_shards(job, repository, manifest, copies or SnapshotCopies())
     return manifest
 
 
 def read_back(job: JobContext, manifest: Manifest) -> None:
     """Compare the stored snapshots of a new backup with their checksums. Fails as `read_completely` does."""
     job.report("reading the backup from the repository")
-    with _recording_failure(job, manifest.id), ThreadPoolExecutor(READ_WIDTH) as pool:
-        list(pool.map(partial(_verify_shard, job, job.repository, manifest), manifest.shards))
+    with _recording_failure(job, manifest.id):
+        _verify_shards(job, job.repository, manifest, SnapshotCopies())
 
 
 @contextmanager
@@ -98,10 +109,19 @@ def restoring(job: JobContext, backup: str) -> Iterator[None]:
         raise
 
 
-def _verify_shard(job: JobContext, repository: Repository, manifest: Manifest, shard: ShardRecord) -> None:
+def _verify_shards(job: JobContext, repository: Repository, manifest: Manifest, copies: SnapshotCopies) -> None:
+    copies.begin(manifest.shards)
+    with ThreadPoolExecutor(READ_WIDTH) as pool:
+        list(pool.map(partial(_verify_shard, job, repository, manifest, copies), manifest.shards))
+
+
+def _verify_shard(
+    job: JobContext, repository: Repository, manifest: Manifest, copies: SnapshotCopies, shard: ShardRecord
+) -> None:
     digest, size = hashlib.sha256(), 0
     for chunk in repository.read(shard.snapshot, shard_file(shard.shard)):
         digest.update(chunk)
+        copies.write(shard.shard, chunk)
         size += len(chunk)
         job.on_progress()
     if (size, digest.hexdigest()) != (shard.bytes, shard.sha256):

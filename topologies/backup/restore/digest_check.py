@@ -7,9 +7,9 @@ takes several shards at once only where there is room.
 import os
 import threading
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor, as_completed
-from contextlib import closing
+from contextlib import closing, contextmanager
 from functools import reduce
 from operator import add
 
@@ -33,6 +33,9 @@ from topologies.stack.stack import locks_of
 from topologies.util.plural import plural
 from topologies.util.progress import Report
 
+SMALL_BYTES, SMALL_AT_ONCE = 4 << 20, 4
+"""The time for such a backup goes into starting and removing containers, which mostly waits."""
+
 
 class ShardDigests:
     """Reads the digests of a backup's snapshots, on half of the CPUs. `close` ends what is not done.
@@ -49,7 +52,7 @@ class ShardDigests:
         self._report = report
         self._may_read = threading.Event()
         self._stopping = threading.Event()
-        self._pool = ThreadPoolExecutor(max(1, (os.cpu_count() or 1) // 2), "digest", initializer=yield_to_servers)
+        self._pool = ThreadPoolExecutor(_width(manifest), "digest", initializer=yield_to_servers)
         self._readings: dict[str, Future[Digest]] = {}
 
     def begin(self, contents: Sequence[FilesOnVolume]) -> None:
@@ -86,6 +89,12 @@ class ShardDigests:
             raise Undetermined("the digest was given up")
 
 
+def _width(manifest: Manifest) -> int:
+    """How many shards are read at once."""
+    half_of_cpus = max(1, (os.cpu_count() or 1) // 2)
+    return max(half_of_cpus, SMALL_AT_ONCE) if manifest.bytes < SMALL_BYTES else half_of_cpus
+
+
 def verify_digest(backups: StackBackups, inventory: Inventory, manifest: Manifest, report: Report) -> Digest:
     """Load every snapshot of a backup with servers of the stack's engine, and read the digest of its data.
 
@@ -95,11 +104,18 @@ def verify_digest(backups: StackBackups, inventory: Inventory, manifest: Manifes
     """
     if problem := engine_problem(manifest, inventory):
         raise InvalidInput(f"the data of backup {manifest.id} was not compared: {problem}")
+    with reading_digests(backups, inventory, manifest, report) as digests:
+        return complete_digest(backups, manifest, digests, report)
+
+
+@contextmanager
+def reading_digests(backups: StackBackups, inventory: Inventory, manifest: Manifest, report: Report) -> Iterator[ShardDigests]:
+    """Waits while another process reads digests of this stack's backups."""
     with (
         locks_of(backups.access or backups.stack).hold(DIGEST, report),
         closing(ShardDigests(manifest, inventory.temporary_engine, backups.stack, report)) as digests,
     ):
-        return complete_digest(backups, manifest, digests, report)
+        yield digests
 
 
 def complete_digest(
