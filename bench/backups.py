@@ -113,8 +113,15 @@ def _timed(image: str, options: Sequence[str], script: str, first: str = "true",
 def backups_of(access: Access) -> Iterator[StackBackups]:
     """Backups of a stack, in volumes that are removed at the end."""
     name = access.inventory.stack
-    try:
+    with backup_volumes_removed(name):
         yield StackBackups(name, BackupSettings(), access)
+
+
+@contextmanager
+def backup_volumes_removed(name: str) -> Iterator[None]:
+    """They outlive their stack, so they do not have its labels."""
+    try:
+        yield
     finally:
         for volume in (f"{name}-peer", home_volume(name), repository_volume(name)):
             subprocess.run(["docker", "volume", "rm", "--force", volume], check=False, capture_output=True)
@@ -193,7 +200,7 @@ def compare_restore(rounds: int, scale: float) -> list[Comparison]:
     plain = figures["restic and loading"]
     return [
         Comparison(
-            "`restore` until writes, next to restic plus loading", "s", figures["open"], plain, 2.0 if scale <= 1 else 1.3
+            "`restore` until writes, next to restic plus loading", "s", figures["open"], plain, 1.8 if scale <= 1 else 1.3
         ),
         Comparison("floor: these, finding the backup, and restarting a container", "s", figures["restore floor"], plain),
         Comparison(

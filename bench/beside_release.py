@@ -24,6 +24,7 @@ from rich.table import Table
 from bench import failover, idle, planned_failover, resharding
 from bench.comparison import Comparison
 from bench.crash_targets import our_stack
+from bench.earlier_commit import export
 from bench.pulumi_stack import ROOT, pulumi_stack
 from topologies.commands._command import run
 from topologies.commands._output import make_console
@@ -93,10 +94,7 @@ SIDE_BY_SIDE = ("idle",)
 
 def _check_out(commit: str, folder: Path) -> None:
     """The commit gets the packages that are installed here, but not this package."""
-    archive = subprocess.run(["git", "archive", commit], cwd=ROOT, capture_output=True, check=False)
-    if archive.returncode:
-        raise UsageError(f"this clone has no commit {commit}")
-    subprocess.run(["tar", "--extract"], cwd=folder, input=archive.stdout, check=True)
+    export(commit, folder)
     subprocess.run([sys.executable, "-m", "venv", "--without-pip", ".venv"], cwd=folder, check=True)
     (packages,) = (folder / ".venv").glob("lib/python*/site-packages")
     (packages / "packages.pth").write_text("\n".join((str(folder), *site.getsitepackages())))

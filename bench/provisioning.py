@@ -58,7 +58,7 @@ def compare_provisioning(rounds: int) -> list[Comparison]:
         Comparison("first pulumi up, next to docker run", "s", tuple(first), tuple(docker)),
         Comparison("floor: a minimal Pulumi program and redis-cli, next to the same", "s", minimal_first, tuple(docker)),
         Comparison("first pulumi up, next to a minimal Pulumi program", "s", tuple(first), minimal_first, target=1.0),
-        Comparison("unchanged make up, next to the unchanged minimal program", "s", seconds(by_make), minimal_unchanged, 2.1),
+        Comparison("unchanged make up, next to the unchanged minimal program", "s", seconds(by_make), minimal_unchanged, 1.8),
         Comparison("unchanged redis-topologies up, next to the same", "s", seconds(by_command), minimal_unchanged),
         Comparison("unchanged pulumi up, next to the same", "s", tuple(by_pulumi), minimal_unchanged),
         Comparison("floor: the minimal program with one dynamic resource, next to the same", "s", floor, minimal_unchanged),

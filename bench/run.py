@@ -23,6 +23,7 @@ from rich.table import Table
 from bench import (
     backups,
     ci_job,
+    commands,
     drill_overhead,
     encryption,
     endpoint,
@@ -51,6 +52,7 @@ from topologies.commands._output import make_console
 from topologies.errors import ExitCode, UsageError
 
 COMPARISONS: dict[str, Callable[[int], list[Comparison]]] = {
+    "commands": commands.compare,
     "provision": provisioning.compare_provisioning,
     "status": status.compare,
     "idle": idle.compare,

@@ -9,14 +9,10 @@ from bench.provisioning import SPEC
 from bench.pulumi_stack import pulumi_stack
 from bench.usage import Usage, measured, resources, seconds
 from topologies.stack.inventory import Access
-from topologies.stack.pulumi_cli.state_key import KEY_BYTES, KEY_ITERATIONS
 
-FLOOR = f"""
+FLOOR = """
 import gc; gc.disable()
-from threading import Thread
-from cryptography.hazmat.primitives import hashes
-from cryptography.hazmat.primitives.kdf.pbkdf2 import PBKDF2HMAC
-Thread(target=PBKDF2HMAC(hashes.SHA256(), {KEY_BYTES}, b"salt", {KEY_ITERATIONS}).derive, args=[b"passphrase"]).start()
+from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 import docker, redis, rich.table, typer, yaml
 from pydantic import BaseModel
 gc.freeze()
@@ -39,7 +35,7 @@ def compare(rounds: int) -> list[Comparison]:
     return [
         Comparison("status, next to its floor", "s", seconds(ours), seconds(floor), target=1.4),
         Comparison("status, next to redis-cli --cluster check", "s", seconds(ours), seconds(peer)),
-        Comparison("floor: importing the libraries and deriving the state's key", "s", seconds(floor), seconds(peer)),
+        Comparison("floor: importing the libraries", "s", seconds(floor), seconds(peer)),
         *resources("status", ours, peer),
     ]
 

@@ -1,0 +1,106 @@
+"""Times the commands that can be repeated on a running stack, in shapes that no other benchmark has, to find the slow ones.
+
+usage: python -m bench.every_command [SHAPE …]
+
+The commands run at a terminal. Each row also has the CPU time of the command's own processes, and its longest silence.
+"""
+
+import os
+import pty
+import shlex
+import subprocess
+import time
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+from itertools import pairwise
+from typing import Annotated, Any
+
+import typer
+from rich.table import Table
+
+from bench.commands import Installation, installed
+from topologies.commands._command import run
+from topologies.commands._output import make_console
+from topologies.errors import UsageError
+
+
+@dataclass(frozen=True)
+class Shape:
+    spec: Mapping[str, Any]
+    keys: int = 0
+    value_bytes: int = 0
+
+
+ONE_NODE = {"topology": "standalone", "memory": {"maxmemory": "1gb"}}
+SHAPES = {
+    "one-node": Shape(ONE_NODE),
+    "24-nodes": Shape({"topology": "cluster", "shards": 12, "memory": {"maxmemory": "64mb"}}),
+    "small-keys": Shape(ONE_NODE, keys=3_000_000, value_bytes=16),
+    "huge-keys": Shape(ONE_NODE, keys=4, value_bytes=64 << 20),
+}
+COMMANDS = (
+    "ls", "status", "drift", "logs", "connection", "cli PING", "doctor", "metrics-config", "kept list",
+    "repair --dry-run", "digest", "advise", "backup create", "backup list", "backup show", "backup verify", "backup check",
+    "backup prune --dry-run", "backup export exported", "restore --accept-loss --yes", "up --dry-run", "up --yes",
+    "down --dry-run", "verify",
+)  # fmt: skip
+KEYS_PER_SCRIPT = 250_000
+FILL = "for n = ARGV[1] + 1, ARGV[2] do redis.call('SETRANGE', 'key:' .. n, ARGV[3] - 1, 'x') end"
+
+
+@dataclass(frozen=True)
+class Timing:
+    command: str
+    exit_code: int
+    seconds: float
+    cpu_seconds: float
+    silent_seconds: float
+
+
+def main(names: Annotated[list[str] | None, typer.Argument(help=f"{', '.join(SHAPES)}; all without any.")] = None) -> None:
+    """Print a table for each shape, with the slowest command first."""
+    if unknown := set(names or ()) - set(SHAPES):
+        raise UsageError(f"there is no shape {', '.join(sorted(unknown))}; use {', '.join(SHAPES)}")
+    for name in names or SHAPES:
+        with installed("every", SHAPES[name].spec) as installation:
+            fill(installation, SHAPES[name])
+            timings = [at_terminal(installation, command) for command in COMMANDS]
+        table = Table("command", "exit code", "s", "CPU, s", "longest silence, s", title=name)
+        for timing in sorted(timings, key=lambda timing: -timing.seconds):
+            figures = (timing.seconds, timing.cpu_seconds, timing.silent_seconds)
+            table.add_row(timing.command, str(timing.exit_code), *(f"{figure:.2f}" for figure in figures))
+        make_console().print(table)
+
+
+def fill(installation: Installation, shape: Shape) -> None:
+    for first in range(0, shape.keys, KEYS_PER_SCRIPT):
+        last = min(first + KEYS_PER_SCRIPT, shape.keys)
+        installation.run(f"cli -e EVAL {shlex.quote(FILL)} 0 {first} {last} {shape.value_bytes}")
+
+
+def at_terminal(installation: Installation, command: str) -> Timing:
+    screen, terminal = pty.openpty()
+    moments = [time.monotonic()]
+    with subprocess.Popen(
+        installation.words(command),
+        env={**installation.environment, "TERM": "xterm", "PAGER": "cat"},
+        cwd=installation.place.folder,
+        stdin=subprocess.DEVNULL,
+        stdout=terminal,
+        stderr=terminal,
+    ) as process:
+        os.close(terminal)
+        with suppress(OSError):  # Linux reports the end of a terminal as an error
+            while os.read(screen, 1 << 16):
+                moments.append(time.monotonic())
+        _, status, usage = os.wait4(process.pid, 0)
+        process.returncode = os.waitstatus_to_exitcode(status)
+    os.close(screen)
+    moments.append(time.monotonic())
+    silence = max(later - earlier for earlier, later in pairwise(moments))
+    return Timing(command, process.returncode, moments[-1] - moments[0], usage.ru_utime + usage.ru_stime, silence)
+
+
+if __name__ == "__main__":
+    run(main)
