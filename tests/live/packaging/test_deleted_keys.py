@@ -26,6 +26,7 @@ SPEC = {
     "topology": "cluster",
     "tls": "required",
     "hosts": SSH_HOSTS,
+    "network": {"announce_hosts": True},
     "engine": {"version": "8.0"},
     "memory": {"maxmemory": "128mb"},
     "replication": {"backlog": "16mb"},
