@@ -1,6 +1,7 @@
 """How keys are passed on (topologies/data/copy/stream.py), against a scratch server and targets that are played here."""
 
 import socket
+import threading
 from collections import deque
 from collections.abc import Iterator, Sequence
 from types import SimpleNamespace
@@ -125,6 +126,8 @@ def wire() -> Iterator[tuple[TargetConnection, socket.socket]]:
         _sock=ours, send_packed_command=lambda packed, **_: ours.sendall(b"".join(packed)), disconnect=lambda: None
     )
     target._waiting = 0
+    target._socket_lock = threading.Lock()
+    target._keepalive = None
     target._inventory = inventory_of("standalone", memory={"maxmemory": "64mb"})
     yield target, theirs
     ours.close()
