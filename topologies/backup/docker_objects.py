@@ -7,6 +7,8 @@ from topologies.spec.fields.backup import BackupSettings
 LABEL = "redis-topologies.backup"
 """Label on all backup containers and volumes; its value is the stack's name."""
 HOME = Path("/backup")
+KEPT = "/kept"
+"""Where the keeper mounts its volumes, each under its name."""
 LOCAL = "/repository"
 FILES = Path("/files")
 """Where a job mounts the volume on which it writes files for scratch servers."""

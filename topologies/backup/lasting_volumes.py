@@ -11,7 +11,7 @@ from typing import Any
 
 from docker.errors import DockerException
 
-from topologies.backup.docker_objects import LABEL, archive_volume, home_volume, keeper_container, repository_volume
+from topologies.backup.docker_objects import KEPT, LABEL, archive_volume, home_volume, keeper_container, repository_volume
 from topologies.docker.containers import owned_objects
 from topologies.docker.containers.container import ContainerDescription, Mount, start_container
 from topologies.docker.engine.docker_client import docker_client
@@ -102,7 +102,7 @@ def _keeper(stack: str, volumes: set[str]) -> ContainerDescription:
         command=["sleep", "infinity"],
         labels={LABEL: stack, **owned_objects.labels(PURPOSE, stack)},
         name=keeper_container(stack),
-        mounts=[Mount(name, f"/kept/{name}") for name in sorted(volumes)],
+        mounts=[Mount(name, f"{KEPT}/{name}") for name in sorted(volumes)],
         memory_mib=16,
         restart="unless-stopped",
     )

@@ -21,7 +21,8 @@ from topologies.operations.reshard.journal import Journal
 from topologies.servers.hidden_keys import count_all_keys
 from topologies.servers.node_connections import Fleet
 from topologies.spec.checks.standby import can_be_site
-from topologies.stack.inventory import Access
+from topologies.stack.inventory import Access, Inventory
+lazy from topologies.backup.agent.health import BackupHealth
 lazy from topologies.backup.agent.notes import look_at_backups
 lazy from topologies.monitoring.stack_facts import add_monitoring
 lazy from topologies.operations.standby.other_site import add_other_site
@@ -65,20 +66,26 @@ def _with_stopped_move(fleet: Fleet, facts: Facts) -> Facts:
 def gather_all_facts(fleet: Fleet, access: Access, observation: Observation) -> Facts:
     """Gather the facts of both sites, and those of slot migrations, kept files, drills, backups and monitoring."""
     inventory, declared = access.inventory, access.inventory.declared
-    with ThreadPoolExecutor(2) as pool:
+    with ThreadPoolExecutor(3) as pool:
+        of_backups = pool.submit(_backup_health, inventory)
         drills = pool.submit(find_drill_marks, inventory)
         answering = [node.name for node in observation.answering]
         kept = pool.submit(list_kept_files, inventory, answering, new_links(fleet, observation))
         facts = _with_stopped_move(fleet, gather_site_facts(fleet, access, observation))
     facts = replace(facts, kept=kept.result().folders, notes=(*facts.notes, *kept.result().warnings))
     facts = replace(facts, abandoned_drills=drills.result().abandoned, notes=(*facts.notes, *drills.result().notes))
-    # These imports are slow, and not every stack needs them.
-    if declared.backup.needs_agent or has_backup_home(inventory.stack):
-        backups = look_at_backups(inventory)
+    if backups := of_backups.result():
         facts = replace(facts, backups=backups.problems, backup_summary=backups.summary, notes=(*facts.notes, *backups.hints))
     if declared.monitoring is not None:
         facts = add_monitoring(facts)
     return facts
+
+
+def _backup_health(inventory: Inventory) -> BackupHealth | None:
+    """None for a stack that has never had a backup, which saves a slow import."""
+    if inventory.declared.backup.needs_agent or has_backup_home(inventory.stack):
+        return look_at_backups(inventory)
+    return None
 
 
 def examine_stack(access: Access) -> Facts:

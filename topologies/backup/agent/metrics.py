@@ -10,8 +10,7 @@ from typing import Any
 from topologies.backup.agent.health import judge
 from topologies.backup.agent.tasks import AgentState
 from topologies.backup.job.job_context import JobContext
-from topologies.backup.point_in_time.archiver import STATE as ARCHIVE_STATE
-from topologies.backup.repository.home import AGENT_STATE, ALIVE
+from topologies.backup.repository.home import AGENT_STATE, ALIVE, ARCHIVE_STATE
 from topologies.monitoring.exposition import label_text, metrics_server
 from topologies.spec.ports_and_subnets import AGENT_METRICS_PORT
 

@@ -5,12 +5,11 @@ from contextlib import closing
 from datetime import UTC, datetime
 from typing import Any
 
-from docker.errors import DockerException, NotFound
+from docker.errors import APIError, DockerException, NotFound
 
 from topologies.backup.agent.health import BackupHealth, judge, reading_problems
-from topologies.backup.docker_objects import HOME, agent_container, home_volume
-from topologies.backup.point_in_time.archiver import STATE as ARCHIVE_STATE
-from topologies.backup.repository.home import AGENT_STATE, ALIVE, STATUS
+from topologies.backup.docker_objects import HOME, KEPT, agent_container, home_volume, keeper_container
+from topologies.backup.repository.home import AGENT_STATE, ALIVE, ARCHIVE_STATE, STATUS
 from topologies.docker.containers import owned_objects
 from topologies.docker.containers.container import NO_NETWORK, ROOT, ContainerDescription, Mount, run_container
 from topologies.docker.containers.node_containers import run_script
@@ -23,6 +22,7 @@ from topologies.stack.inventory import Inventory
 
 PURPOSE = "backup notes"
 ANSWER_SECONDS = 15
+READ_STATUS = f"cat {STATUS} 2>/dev/null || echo '{{}}'"
 READ_NOTES = f"""
 for _ in 1 2 3 4 5 6 7 8 9 10; do [ -e {ALIVE} ] && break; sleep 0.5; done
 [ -e {ALIVE} ] || exit 1
@@ -46,21 +46,35 @@ def look_at_backups(inventory: Inventory) -> BackupHealth:
 
 def _look_without_agent(inventory: Inventory) -> BackupHealth:
     stack = inventory.stack
+    try:
+        with closing(docker_client(LOCAL_HOST, ANSWER_SECONDS)) as client:
+            status = json.loads(_status_from_keeper(client, stack) or _status_from_new_container(client, stack))
+    except (ToolkitError, DockerException, OSError, ValueError) as error:
+        return BackupHealth("", hints=(f"it is unknown whether a backup is damaged: {error!s}",))
+    return BackupHealth("", tuple(reading_problems(inventory.declared.backup, status, stack)))
+
+
+def _status_from_keeper(client: Any, stack: str) -> str | None:
+    """Far quicker than a new container. None unless a keeper runs with that volume."""
+    try:
+        keeper = client.containers.get(keeper_container(stack))
+        code, status = run_script(keeper, f"cd {KEPT}/{home_volume(stack)} && {{ {READ_STATUS}; }}", user=ROOT)
+    except APIError:
+        return None
+    return status if code == 0 else None
+
+
+def _status_from_new_container(client: Any, stack: str) -> str:
     reader = ContainerDescription(
         image=CLIENT_IMAGE,
-        command=["sh", "-c", f"cat {HOME}/{STATUS} 2>/dev/null || echo '{{}}'"],
+        command=["sh", "-c", f"cd {HOME}; {READ_STATUS}"],
         labels=owned_objects.labels(PURPOSE, stack),
         user=ROOT,
         mounts=[Mount(home_volume(stack), str(HOME))],
         network=NO_NETWORK,
     )
-    try:
-        with closing(docker_client(LOCAL_HOST, ANSWER_SECONDS)) as client:
-            owned_objects.remove_abandoned(client, PURPOSE, stack)
-            status = json.loads(run_container(client, reader))
-    except (ToolkitError, DockerException, OSError, ValueError) as error:
-        return BackupHealth("", hints=(f"it is unknown whether a backup is damaged: {error!s}",))
-    return BackupHealth("", tuple(reading_problems(inventory.declared.backup, status, stack)))
+    owned_objects.remove_abandoned(client, PURPOSE, stack)
+    return run_container(client, reader).decode()
 
 
 def agent_problem(inventory: Inventory) -> str:

@@ -21,15 +21,13 @@ from topologies.backup.job.job_context import JobContext, require_new
 from topologies.backup.point_in_time.archive_repository import ArchiveRepository
 from topologies.backup.point_in_time.follow_nodes import ARCHIVE, NodeFollower, locked
 from topologies.backup.point_in_time.upload import Uploader
-from topologies.backup.repository.home import ARCHIVE_BEGINS
+from topologies.backup.repository.home import ARCHIVE_BEGINS, ARCHIVE_STATE
 from topologies.backup.repository.rest_server import find_archive
 from topologies.backup.repository.restic import Repository
 from topologies.backup.repository.stale_locks import ARCHIVE_HOSTS, job_is_alive, remove_abandoned_locks
 from topologies.errors import Busy, ExitCode, ToolkitError
 from topologies.util.progress import Report
 
-STATE = "archive.json"
-"""In the agent's home: what `status` tells of the archive."""
 SPOOL = ARCHIVE / "agent"
 FOLLOW_SECONDS = 0.5
 BUSY_TRIES = 5
@@ -72,7 +70,7 @@ class ArchiveWorker:
         self._is_standby = False
         self._uploader: Uploader | None = None
         self._slow = threading.Lock()
-        noted = job.home.read(STATE)
+        noted = job.home.read(ARCHIVE_STATE)
         self._known: dict[str, Any] = {
             "current_until": 0.0,
             "restorable": noted.get("restorable"),
@@ -185,4 +183,4 @@ class ArchiveWorker:
         """For `status`: up to when the repository is complete, and what is wrong."""
         problems = [problem for lane in list(self._problems.values()) for problem in lane]
         state = {"at": time.time(), **self._known, "problems": problems, "is_standby": self._is_standby}
-        self._job.home.write(STATE, json.dumps(state))
+        self._job.home.write(ARCHIVE_STATE, json.dumps(state))

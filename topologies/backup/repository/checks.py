@@ -9,11 +9,12 @@ from topologies.backup.job import protocol
 from topologies.backup.job.job_context import JobContext
 from topologies.backup.job.protocol import BackupCheck
 from topologies.backup.point_in_time.archive_repository import ArchiveRepository
-from topologies.backup.point_in_time.archiver import STATE, archive_repository
+from topologies.backup.point_in_time.archiver import archive_repository
 from topologies.backup.point_in_time.missing_pieces import describe_missing
 from topologies.backup.point_in_time.restore_plan import format_second, restorable
 from topologies.backup.repository.catalogue import BackupEntry
 from topologies.backup.repository.failed_readings import ARCHIVE, INTEGRITY, FailedReading
+from topologies.backup.repository.home import ARCHIVE_STATE
 from topologies.backup.repository.restic import Repository
 from topologies.backup.repository.stale_locks import remove_abandoned_locks
 from topologies.backup.repository.suspect_backups import explain_suspect
@@ -114,7 +115,7 @@ def _note_damaged(job: JobContext, complete: Sequence[BackupEntry]) -> dict[str,
 def _archive(job: JobContext, read_data: bool) -> BackupCheck:
     """Whether the archive's repository is sound and has all that it was given, and what can be restored from it."""
     hint = f"does the backup agent run? {Remedy.STATUS(job.stack).command()}"
-    noted = job.home.read(STATE)  # before the repository, because the agent goes on
+    noted = job.home.read(ARCHIVE_STATE)  # before the repository, because the agent goes on
     is_noted = (noted.get("repository"), noted.get("owner")) == (job.settings.repository, job.owner)
     stored_until = noted["restorable"][1] if is_noted and noted.get("restorable") else None
     try:

@@ -36,6 +36,8 @@ RESTORES = "restores.json"
 """When each backup was restored last. A restore that was interrupted needs its backup again."""
 AGENT_STATE = "agent.json"
 """The agent's own notes, apart from those of jobs, so that neither overwrites the other."""
+ARCHIVE_STATE = "archive.json"
+"""What `status` tells of the archive."""
 ARCHIVE_BEGINS = "archive"
 """What the archive of a new stack locks the repository for."""
 ARCHIVE_BEGINS_SECONDS = 60.0

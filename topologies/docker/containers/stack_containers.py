@@ -7,9 +7,9 @@ from docker.errors import DockerException
 from topologies.docker.containers.node_logs import StackContainer
 from topologies.docker.engine.stack_engines import StackEngines
 from topologies.errors import Unreachable
-from topologies.plan.nodes import LABEL_PREFIX
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.inventory import Inventory
+from topologies.stack.stack_config import PROJECT
 
 log = logging.getLogger(__name__)
 
@@ -23,7 +23,7 @@ def declared_containers(inventory: Inventory) -> list[StackContainer]:
 def all_containers(inventory: Inventory, engines: StackEngines) -> list[StackContainer]:
     """Also those that only their labels show. Agents of a stack on several hosts may run on this machine's engine."""
     found = {entry.container: entry for entry in declared_containers(inventory)}
-    own = {"label": [f"{LABEL_PREFIX}.stack={inventory.stack}", f"{LABEL_PREFIX}.owner={inventory.owner}"]}
+    own = {"label": [f"{PROJECT}.stack={inventory.stack}", f"{PROJECT}.owner={inventory.owner}"]}
     for host in dict.fromkeys((*inventory.docker_hosts, LOCAL_HOST)):
         try:
             listed = engines.on(host).api.containers(all=True, filters=own)

@@ -11,8 +11,8 @@ from tests.unit.backup.test_backup_parts import inventory
 from topologies.backup.job.job_context import JobContext
 from topologies.backup.job.protocol import JobSetup
 from topologies.backup.point_in_time import archiver as module
-from topologies.backup.point_in_time.archiver import STATE, archive_repository
-from topologies.backup.repository.home import BackupHome
+from topologies.backup.point_in_time.archiver import archive_repository
+from topologies.backup.repository.home import ARCHIVE_STATE, BackupHome
 from topologies.errors import Unreachable
 from topologies.spec.fields.backup import BackupSettings
 
@@ -78,7 +78,7 @@ def test_status_keeps_what_was_known_before_a_failure(tmp_path: Path) -> None:
     one._known = {"current_until": 1000.0, "restorable": [900, 999]}
     one._tell("repository", ["the repository is away"])
     one._note()
-    told = json.loads((tmp_path / STATE).read_text())
+    told = json.loads((tmp_path / ARCHIVE_STATE).read_text())
     assert (told["current_until"], told["restorable"], told["problems"]) == (1000.0, [900, 999], ["the repository is away"])
 
 
@@ -112,4 +112,4 @@ def test_storing_goes_on_when_nothing_can_be_removed_and_removing_is_not_tried_e
         one.store_once()
     assert uploader.calls == ["step", "tidy", "step", "step"]
     assert one._uploader is uploader, "opening the repository anew costs more each time"
-    assert json.loads((tmp_path / STATE).read_text())["problems"] == ["403 Forbidden"]
+    assert json.loads((tmp_path / ARCHIVE_STATE).read_text())["problems"] == ["403 Forbidden"]
