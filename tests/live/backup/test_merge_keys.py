@@ -187,3 +187,23 @@ def test_an_empty_stack_takes_some_keys_of_its_own_backup_unless_one_is_written_
     assert "--backup" not in status.text
     stack.script("restore", "--match", "*:session:*").ok().says("holds 60 keys", "digest of 60 keys was found the same")
     assert contents(stack.access()) == {key: value for key, value in stored.items() if b":session:" in key}
+
+
+@pytest.mark.parametrize("engine_spec", [{"version": "7.0"}, {"name": "valkey", "version": "9.1"}], ids=["oldest", "valkey"])
+def test_other_engines_choose_and_track_keys_too(engine_spec, tmp_path):
+    with (
+        running_stack("merge", {"topology": "standalone", "engine": engine_spec}, tmp_path) as stack,
+        application_client(stack.access(), db=2) as client,
+    ):
+        client.mset(dict.fromkeys(["order:1", "order:2", "order:3", "order:old", "cart:1"], "stored"))
+        stack.script("backup", "create", "--no-digest").ok()
+        client.delete("order:1", "order:old", "cart:1")
+
+        def delete_meanwhile(line):
+            if line.startswith("loading"):
+                client.delete("order:2")
+
+        report = in_python(stack).restore(match="order:*", exclude="*:old", merge=True, progress=delete_meanwhile)
+
+        assert (report.added, report.overtaken, report.identical) == (((2, b"order:1"),), ((2, b"order:2"),), 1)
+        assert sorted(client.keys()) == [b"order:1", b"order:3"]
