@@ -114,9 +114,10 @@ def _ends_properly(ran: Ran) -> Iterator[Finding]:
 
 def _leads_to_health(advised: Sequence[Ran], end: Recovered) -> Iterator[Finding]:
     way = ", ".join(f"`{ran.command}` ({ran.code})" for ran in advised) or "no command that can be run"
+    repairs = [ran for ran in advised if " kept " not in ran.command]  # whether a crash loses a write is up to chance
     if end.problems:
         yield Finding("no-way-out", f"the advice was {way}, and status still says: {'; '.join(end.problems[:3])}")
-    elif len(advised) > MOST_ADVISED:
+    elif len(repairs) > MOST_ADVISED:
         yield Finding("long-way", f"it took {len(advised)} commands: {way}")
 
 

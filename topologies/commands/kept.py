@@ -168,10 +168,9 @@ def _ways_out(inventory: Inventory, kept: KeptFiles, findings: Findings) -> list
         when = "to add the keys that the stack lacks, even if your application has deleted them"
         ways.append(Remedy.MERGE_KEPT(stack, kept.name, "--add-missing", when=when))
     if findings.needs_a_person:
-        ways.append(Remedy.DISCARD_KEPT(stack, kept.name, when="to keep what the stack has"))
+        ways.append(kept.keep_stack_state(stack))
     if findings.conflicts:
-        options = ("--overwrite", "--accept-loss")
-        ways.append(Remedy.MERGE_KEPT(stack, kept.name, *options, when="to take the kept state", gives_up="the stack's values"))
+        ways.append(kept.take_kept_state(stack))
     return ways
 
 

@@ -254,7 +254,8 @@ def test_lost_writes_are_a_problem_until_they_are_merged(create, topology, engin
     assert outages.ask(primary, "KEYS", "redis-topologies:*") == []
 
     conflict = stack.script("status").failed(10).says("conflict with the stack's data")
-    follow(Remedy.DISCARD_KEPT, follow(Remedy.MERGE_KEPT, conflict, stack.env).failed(10), stack.env).ok()
+    follow(Remedy.MERGE_KEPT, conflict, stack.env, having="--dry-run").says(f"{TAG}both")
+    follow(Remedy.DISCARD_KEPT, conflict, stack.env).ok()
     assert_silent(outages)
 
 

@@ -9,6 +9,7 @@ from typing import Literal, cast, get_args
 
 from topologies.docker.containers.node_containers import DATA, Containers
 from topologies.errors import ToolkitError
+from topologies.remedies import Advice, Remedy
 from topologies.stack.inventory import Inventory, NodeEntry
 from topologies.util.byte_sizes import format_bytes
 from topologies.util.waiting import wait_until
@@ -77,6 +78,13 @@ class KeptFiles:
             "merged": "were merged into the stack",
             "conflicts": "hold lost writes that conflict with the stack's data",
         }[self.verdict] + ("" if self.has_data else "; they were deleted, because the disk was nearly full")
+
+    def keep_stack_state(self, stack: str) -> Advice:
+        return Remedy.DISCARD_KEPT(stack, self.name, when="to keep what the stack has")
+
+    def take_kept_state(self, stack: str) -> Advice:
+        options = ("--overwrite", "--accept-loss")
+        return Remedy.MERGE_KEPT(stack, self.name, *options, when="to take the kept state", gives_up="the stack's values")
 
 
 @dataclass(frozen=True)

@@ -360,6 +360,9 @@ def _kept_files(facts: Facts, _problems: Sequence[Problem]) -> Found:
             advice = [Remedy.DISCARD_KEPT(facts.stack, kept.name)]
         elif facts.observation.is_standby and source and source.is_managed_elsewhere:
             advice = merge_refusal(inventory, kept, inventory.engine_address(inventory.node(kept.node).docker_host)).advice
+        elif kept.verdict == "conflicts":  # another merge would only find them again
+            listing = Remedy.MERGE_KEPT(facts.stack, kept.name, "--dry-run", when="to list the conflicts")
+            advice = [listing, kept.keep_stack_state(facts.stack), kept.take_kept_state(facts.stack)]
         yield PlainProblem(ProblemKind.KEPT_FILES, (kept.node,), f"the kept files {kept.name} {kept.meaning}"), advice
 
 

@@ -179,6 +179,14 @@ def test_a_host_is_to_be_started_only_if_its_engine_is_silent_too():
     assert away[0].first == f"start host {inventory.node('node-1').docker_host} if it is down"
 
 
+def test_conflicts_get_the_decisions_instead_of_another_merge():
+    kept = KeptFiles("node-2", "container", "/data/kept/1", 100, "conflicts", 0, written_at=1)
+    advice = judged(REPLICATION, replicated(REPLICATION), kept=(kept,)).advice
+    listing, *decisions = advice
+    assert "--dry-run" in listing.command()
+    assert decisions == [kept.keep_stack_state("shop"), kept.take_kept_state("shop")]
+
+
 def test_kept_files_are_merged_only_when_there_is_a_primary():
     assert judged(REPLICATION, replicated(REPLICATION), kept=(KEPT,)).advice == (Remedy.MERGE_KEPT("shop"),)
     assert judged(REPLICATION, without_primary(REPLICATION), kept=(KEPT,)).advice == (UP,)
