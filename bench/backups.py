@@ -113,15 +113,8 @@ def _timed(image: str, options: Sequence[str], script: str, first: str = "true",
 def backups_of(access: Access) -> Iterator[StackBackups]:
     """Backups of a stack, in volumes that are removed at the end."""
     name = access.inventory.stack
-    with backup_volumes_removed(name):
-        yield StackBackups(name, BackupSettings(), access)
-
-
-@contextmanager
-def backup_volumes_removed(name: str) -> Iterator[None]:
-    """They outlive their stack, so they do not have its labels."""
     try:
-        yield
+        yield StackBackups(name, BackupSettings(), access)
     finally:
         for volume in (f"{name}-peer", home_volume(name), repository_volume(name)):
             subprocess.run(["docker", "volume", "rm", "--force", volume], check=False, capture_output=True)

@@ -14,7 +14,6 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from bench.backups import backup_volumes_removed
 from bench.comparison import Comparison
 from bench.earlier_commit import export
 from bench.pulumi_stack import StackPlace, output_of, stack_place
@@ -78,7 +77,7 @@ def compare(rounds: int) -> list[Comparison]:
 @contextmanager
 def installed(topic: str, spec: Mapping[str, Any], commit: str | None = None) -> Iterator[Installation]:
     """The package of a commit or of this checkout, with a stack that has one backup."""
-    with stack_place(topic, spec) as place, backup_volumes_removed(place.name):
+    with stack_place(topic, spec) as place:
         packages = place.folder / "packages"
         packages.mkdir()
         if commit:

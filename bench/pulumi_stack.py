@@ -15,6 +15,7 @@ from typing import Any
 import yaml
 
 from topologies import PROGRAM
+from topologies.backup.docker_objects import home_volume, repository_volume
 from topologies.docker.containers import owned_objects
 from topologies.docker.engine.docker_client import docker_client
 from topologies.errors import ToolkitError
@@ -88,6 +89,8 @@ def stack_place(topic: str, spec: Mapping[str, Any]) -> Iterator[StackPlace]:
             yield StackPlace(name, folder, file, environment)
         finally:
             remove_stack(client, name, PURPOSE, topic)
+            backups = (home_volume(name), repository_volume(name))  # they lack its labels, and its keeper has held them
+            subprocess.run(["docker", "volume", "rm", "--force", *backups], check=False, capture_output=True)
             (ROOT / ".stacks" / f"Pulumi.{name}.yaml").unlink(missing_ok=True)
 
 
