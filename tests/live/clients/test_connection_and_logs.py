@@ -32,4 +32,4 @@ def test_the_printed_url_takes_writes_and_the_logs_show_every_node(tmp_path):
         lines = stack.script("logs", "--tail", "500").ok().output.splitlines()
         assert {line.split()[0] for line in lines if "Ready to accept connections" in line} == {"node-1", "node-2"}
         assert len(stack.script("logs", "node-2", "--tail", "1").ok().output.splitlines()) == 1
-        stack.script("logs", "node-9").failed(ExitCode.USAGE).says("its nodes are node-1, node-2")
+        stack.script("logs", "node-9").failed(ExitCode.USAGE).says("it has node-1, node-2")
