@@ -1,6 +1,6 @@
 """The data files that nodes have kept when a full sync replaced them. They may hold writes that the stack has lost."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import nullcontext
 from dataclasses import asdict
 from typing import Annotated, Any
@@ -19,7 +19,7 @@ lazy from topologies.data.forgotten_files import ForgottenFiles, list_forgotten_
 lazy from topologies.data.kept_folders import Conflicts, delete_folder, mark_conflicts, mark_merged
 lazy from topologies.data.kept_merge import Decision, Findings, merge_folder
 lazy from topologies.docker.state.state_guard import current_access
-lazy from topologies.docker.volumes.kept_files import KeptFiles, KeptListing, list_kept_files
+lazy from topologies.docker.volumes.kept_files import KeptFiles, KeptListing, keep_stack_state, list_kept_files, take_kept_state
 lazy from topologies.health.diagnosing.preconditions import merge_refusal, require_primaries
 lazy from topologies.health.observing.observation import observe_stack
 lazy from topologies.operations.saving import save_copied_keys
@@ -90,10 +90,10 @@ def merge(
         decision = Decision.OVERWRITE
     access = current_access(stack_of(context, stack))
     inventory, listing = access.inventory, _listing(access.inventory)
-    # The newest files first: of a key that several folders have, the first one merged stays.
-    chosen = sorted(_choose(inventory, listing, names), key=lambda kept: (kept.written_at, kept.lacking_bytes), reverse=True)
+    chosen = _in_merge_order(_choose(inventory, listing, names), decision)
     target = _writable_site(access, chosen[0]) if chosen else access
     reports, lines, is_incomplete = [], list[str](), False
+    found: dict[str, Findings] = {}
     with nullcontext() if dry_run or not chosen else locks_of(target).hold(REPAIR):
         for kept in chosen:
             make_console(stderr=True).print(f"comparing {kept.name} with stack {target.inventory.stack}")
@@ -106,16 +106,17 @@ def merge(
                 reports.append(_as_data(kept) | {"error": str(error)})
                 lines.append(advised(f"{kept.name} cannot be merged: ", error, _discard(inventory, [kept])).text)
                 continue
-            except CheckFailed as error:  # older folders must wait, or their values would win
+            except CheckFailed as error:  # the other folders must wait, or older values would win
                 done = "".join(f"{line}\n" for line in lines)
                 raise CheckFailed(f"{done}{kept.name} is not merged: ", error, _discard(inventory, [kept])) from None
             if not dry_run:
                 _record(inventory, kept, target, findings)
                 is_incomplete |= findings.needs_a_person or bool(findings.missing)
-            ways_out = _ways_out(inventory, kept, findings)
+            found[kept.name] = findings
+            ways_out = _ways_out(inventory.stack, {kept.name: findings})
             reports.append(_as_data(kept) | _findings_as_data(findings) | {"advice": advice_as_json(ways_out)})
             lines += _describe(kept, findings, target.inventory.stack, dry_run)
-            lines += [f"  {advice!s}" for advice in ways_out]
+    lines += map(str, _ways_out(inventory.stack, found))
     data = {"target": target.inventory.stack, "dry_run": dry_run, "folders": reports}
     return _finish(inventory, listing, data, lines or ["no kept files wait for a decision"], as_json, is_incomplete)
 
@@ -160,17 +161,25 @@ def _record(inventory: Inventory, kept: KeptFiles, target: Access, findings: Fin
         mark_conflicts(inventory, kept, Conflicts(findings.conflicts, findings.lost_commands))
 
 
-def _ways_out(inventory: Inventory, kept: KeptFiles, findings: Findings) -> list[Advice]:
-    """What a person can decide about conflicts."""
-    stack = inventory.stack
+def _in_merge_order(folders: Sequence[KeptFiles], decision: Decision) -> list[KeptFiles]:
+    """Of a key that several folders have, the newest state must stay. That is the first one merged, unless each overwrites."""
+    oldest_first = sorted(folders, key=lambda kept: (kept.written_at, kept.lacking_bytes))
+    return oldest_first if decision is Decision.OVERWRITE else oldest_first[::-1]
+
+
+def _ways_out(stack: str, found: Mapping[str, Findings]) -> list[Advice]:
+    """What a person can decide about the conflicts of these folders. Each way is one command for all of them."""
+    with_missing_keys = [name for name, findings in found.items() if findings.has_missing_conflicts]
+    undecided = [name for name, findings in found.items() if findings.needs_a_person]
+    conflicting = [name for name, findings in found.items() if findings.conflicts]
     ways = []
-    if findings.missing_conflicts or (findings.unknown and findings.lost_commands):
+    if with_missing_keys:
         when = "to add the keys that the stack lacks, even if your application has deleted them"
-        ways.append(Remedy.MERGE_KEPT(stack, kept.name, "--add-missing", when=when))
-    if findings.needs_a_person:
-        ways.append(kept.keep_stack_state(stack))
-    if findings.conflicts:
-        ways.append(kept.take_kept_state(stack))
+        ways.append(Remedy.MERGE_KEPT(stack, *with_missing_keys, "--add-missing", when=when))
+    if undecided:
+        ways.append(keep_stack_state(stack, undecided))
+    if conflicting:
+        ways.append(take_kept_state(stack, conflicting))
     return ways
 
 

@@ -56,6 +56,11 @@ class Findings:
         return bool(self.conflicts or self.lost_commands)
 
     @property
+    def has_missing_conflicts(self) -> bool:
+        """Without a log, the lost commands are definitions of Search that the stack lacks."""
+        return bool(self.missing_conflicts or (self.unknown and self.lost_commands))
+
+    @property
     def changed_keys(self) -> list[Key]:
         return [*self.missing, *self.merged, *self.overwritten, *self.deleted]
 

@@ -284,6 +284,25 @@ def test_a_folder_of_release_0_4_waits_for_a_person_and_may_end_within_a_command
     assert_silent(outages)
 
 
+def test_one_decision_covers_all_folders_and_the_newest_wins(create) -> None:
+    outages = create("replication", persistence=RDB)
+    stack = outages.stack
+    for day, value in ((1, "older"), (2, "newer")):
+        folder = f"/data/kept/2026010{day}T000000Z"
+        outages.ask("node-1", "MSET", "changed", value, "missing", value)
+        outages.save("node-1")
+        outages.run("node-1", f"mkdir -p {folder} && cp /data/dump.rdb {folder} && touch -d 2026-01-0{day} {folder}/dump.rdb")
+    outages.ask("node-1", "SET", "changed", "live")
+    outages.ask("node-1", "DEL", "missing")
+
+    conflicts = kept(stack, "merge").failed(10)
+    follow(Remedy.MERGE_KEPT, conflicts, stack.env, having="--add-missing").failed(10)
+    assert outages.ask("node-1", "MGET", "changed", "missing") == ["live", "newer"]
+    follow(Remedy.MERGE_KEPT, stack.script("status").failed(10), stack.env, having="--overwrite").ok()
+    assert outages.ask("node-1", "MGET", "changed", "missing") == ["newer", "newer"]
+    assert_silent(outages)
+
+
 @pytest.mark.full
 def test_a_full_cache_takes_kept_keys_with_consent(create) -> None:
     outages = create("sentinel", memory={"maxmemory": "32mb", "eviction": "allkeys-lru"})

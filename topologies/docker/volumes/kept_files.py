@@ -1,7 +1,7 @@
 """Lists the folders in which nodes have kept the data files that a full sync has replaced."""
 
 import re
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import PurePosixPath
@@ -79,12 +79,14 @@ class KeptFiles:
             "conflicts": "hold lost writes that conflict with the stack's data",
         }[self.verdict] + ("" if self.has_data else "; they were deleted, because the disk was nearly full")
 
-    def keep_stack_state(self, stack: str) -> Advice:
-        return Remedy.DISCARD_KEPT(stack, self.name, when="to keep what the stack has")
 
-    def take_kept_state(self, stack: str) -> Advice:
-        options = ("--overwrite", "--accept-loss")
-        return Remedy.MERGE_KEPT(stack, self.name, *options, when="to take the kept state", gives_up="the stack's values")
+def keep_stack_state(stack: str, names: Sequence[str]) -> Advice:
+    return Remedy.DISCARD_KEPT(stack, *names, when="to keep what the stack has")
+
+
+def take_kept_state(stack: str, names: Sequence[str]) -> Advice:
+    options = ("--overwrite", "--accept-loss")
+    return Remedy.MERGE_KEPT(stack, *names, *options, when="to take the kept state", gives_up="the stack's values")
 
 
 @dataclass(frozen=True)

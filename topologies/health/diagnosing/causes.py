@@ -6,6 +6,7 @@ A finder gets the facts, and the problems that no earlier cause explains. It yie
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
+from topologies.docker.volumes.kept_files import keep_stack_state, take_kept_state
 from topologies.errors import ToolkitError
 from topologies.health.diagnosing import crash_causes, site_causes
 from topologies.health.diagnosing.copies import newest_first
@@ -354,6 +355,7 @@ def _abandoned_drills(facts: Facts, _problems: Sequence[Problem]) -> Found:
 def _kept_files(facts: Facts, _problems: Sequence[Problem]) -> Found:
     inventory = facts.inventory
     source = inventory.declared.standby_of
+    conflicting = [kept.name for kept in facts.kept if kept.verdict == "conflicts"]
     for kept in (kept for kept in facts.kept if kept.is_undecided):
         advice: Sequence[Advice] = [Remedy.MERGE_KEPT(facts.stack)]
         if not kept.has_data:
@@ -361,8 +363,8 @@ def _kept_files(facts: Facts, _problems: Sequence[Problem]) -> Found:
         elif facts.observation.is_standby and source and source.is_managed_elsewhere:
             advice = merge_refusal(inventory, kept, inventory.engine_address(inventory.node(kept.node).docker_host)).advice
         elif kept.verdict == "conflicts":  # another merge would only find them again
-            listing = Remedy.MERGE_KEPT(facts.stack, kept.name, "--dry-run", when="to list the conflicts")
-            advice = [listing, kept.keep_stack_state(facts.stack), kept.take_kept_state(facts.stack)]
+            listing = Remedy.MERGE_KEPT(facts.stack, *conflicting, "--dry-run", when="to list the conflicts")
+            advice = [listing, keep_stack_state(facts.stack, conflicting), take_kept_state(facts.stack, conflicting)]
         yield PlainProblem(ProblemKind.KEPT_FILES, (kept.node,), f"the kept files {kept.name} {kept.meaning}"), advice
 
 

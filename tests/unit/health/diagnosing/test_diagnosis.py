@@ -19,7 +19,7 @@ from tests.unit.observations import (
     watched,
 )
 from topologies.commands._status import cause_lines
-from topologies.docker.volumes.kept_files import KeptFiles
+from topologies.docker.volumes.kept_files import KeptFiles, keep_stack_state, take_kept_state
 from topologies.docker.volumes.node_volumes import Volume
 from topologies.errors import CheckFailed
 from topologies.health.diagnosing.diagnosis import diagnose
@@ -181,10 +181,12 @@ def test_a_host_is_to_be_started_only_if_its_engine_is_silent_too():
 
 def test_conflicts_get_the_decisions_instead_of_another_merge():
     kept = KeptFiles("node-2", "container", "/data/kept/1", 100, "conflicts", 0, written_at=1)
-    advice = judged(REPLICATION, replicated(REPLICATION), kept=(kept,)).advice
+    other = KeptFiles("node-3", "container", "/data/kept/2", 100, "conflicts", 0, written_at=2)
+    advice = judged(REPLICATION, replicated(REPLICATION), kept=(kept, other)).advice
     listing, *decisions = advice
     assert "--dry-run" in listing.command()
-    assert decisions == [kept.keep_stack_state("shop"), kept.take_kept_state("shop")]
+    names = ["node-2/1", "node-3/2"]
+    assert decisions == [keep_stack_state("shop", names), take_kept_state("shop", names)]
 
 
 def test_kept_files_are_merged_only_when_there_is_a_primary():
