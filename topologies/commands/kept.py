@@ -16,7 +16,7 @@ from topologies.remedies import as_json as advice_as_json
 from topologies.util.byte_sizes import format_bytes
 from topologies.util.plural import plural
 lazy from topologies.data.forgotten_files import ForgottenFiles, list_forgotten_files
-lazy from topologies.data.kept_folders import Conflicts, delete_folder, mark_conflicts, mark_merged
+lazy from topologies.data.kept_folders import Conflicts, delete_folder, mark_conflicts, mark_merged, record_conflicts
 lazy from topologies.data.kept_merge import Decision, Findings, merge_folder
 lazy from topologies.docker.state.state_guard import current_access
 lazy from topologies.docker.volumes.kept_files import KeptFiles, KeptListing, keep_stack_state, list_kept_files, take_kept_state
@@ -157,8 +157,10 @@ def _record(inventory: Inventory, kept: KeptFiles, target: Access, findings: Fin
         save_copied_keys(target, make_console(stderr=True).print)
     if not findings.needs_a_person:
         mark_merged(inventory, kept)
-    elif kept.is_undecided and (findings.changed_keys or not findings.unknown):
-        mark_conflicts(inventory, kept, Conflicts(findings.conflicts, findings.lost_commands))
+    elif kept.is_undecided:
+        if findings.changed_keys or not findings.unknown:  # otherwise the next merge begins anew, and may know more
+            record_conflicts(inventory, kept, Conflicts(findings.conflicts, findings.lost_commands))
+        mark_conflicts(inventory, kept)
 
 
 def _in_merge_order(folders: Sequence[KeptFiles], decision: Decision) -> list[KeptFiles]:

@@ -58,8 +58,7 @@ def loaded(
 
 
 def gather_evidence(owner: Inventory, kept: KeptFiles, target: Inventory, folder: Path) -> Evidence:
-    if kept.verdict == "conflicts":
-        conflicts = read_conflicts(owner, kept)
+    if kept.verdict == "conflicts" and (conflicts := read_conflicts(owner, kept)):
         return Evidence(conflicts.keys, lost_commands=conflicts.commands)
     files = find_data_files(folder)
     kept_log = log_of(files)

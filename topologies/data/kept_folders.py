@@ -53,8 +53,12 @@ def read_origin(owner: Inventory, kept: KeptFiles) -> Origin:
     return Origin(note[0] if note else "")
 
 
-def read_conflicts(owner: Inventory, kept: KeptFiles) -> Conflicts:
-    stored = json.loads(_run_in(owner, kept, f"cat {CONFLICTS}"))
+def read_conflicts(owner: Inventory, kept: KeptFiles) -> Conflicts | None:
+    """None if no merge has recorded any."""
+    text = _run_in(owner, kept, f"[ ! -e {CONFLICTS} ] || cat {CONFLICTS}")
+    if not text:
+        return None
+    stored = json.loads(text)
     return Conflicts([(database, bytes.fromhex(name)) for database, name in stored["keys"]], stored["commands"])
 
 
@@ -63,7 +67,12 @@ def mark_merged(owner: Inventory, kept: KeptFiles) -> None:
     _set_verdict(owner, kept, "merged")
 
 
-def mark_conflicts(owner: Inventory, kept: KeptFiles, conflicts: Conflicts) -> None:
+def mark_conflicts(owner: Inventory, kept: KeptFiles) -> None:
+    """Record that only a person's decision is left, so that `status` advises no further merge."""
+    _set_verdict(owner, kept, "conflicts")
+
+
+def record_conflicts(owner: Inventory, kept: KeptFiles, conflicts: Conflicts) -> None:
     """Record what is left. A later merge looks at nothing else, so it cannot bring back a merged key that was deleted since."""
     stored = {"keys": [(database, name.hex()) for database, name in conflicts.keys], "commands": conflicts.commands}
     packed = archive({f"{CONFLICTS}.new": json.dumps(stored)})
@@ -76,7 +85,6 @@ def mark_conflicts(owner: Inventory, kept: KeptFiles, conflicts: Conflicts) -> N
     except APIError as error:
         raise CheckFailed(f"the conflicts of {kept.name} cannot be recorded: {error.explanation or error}") from None
     _run_in(owner, kept, f"[ ! -e {CONFLICTS}.new ] || mv -f {CONFLICTS}.new {CONFLICTS}")
-    _set_verdict(owner, kept, "conflicts")
 
 
 def _set_verdict(owner: Inventory, kept: KeptFiles, verdict: Verdict) -> None:
