@@ -312,7 +312,8 @@ class _Restore:
         nodes = self._nodes
         if not is_whole:  # while its replicas were down, the cluster may have given it one of another shard
             nodes = [inventory.node(name) for name in live_shard_of(observation, inventory, self._primaries[0].name).nodes]
-        open_nodes(access, self._containers, nodes)
+        are_open = {node.name for node in observe_stack(access).answering if not node.closed_for}
+        open_nodes(access, self._containers, [node for node in nodes if node.name not in are_open])
         self._result.open_seconds = self._result.open_seconds or self._seconds()
         return_spare_replicas(access, observation, self._report)
 

@@ -4,7 +4,6 @@ A restart sends SIGTERM, so a primary hands over before it stops (topologies/nod
 """
 
 import logging
-import math
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
@@ -236,8 +235,9 @@ class Containers:
         return None
 
     def _poll_waiting(self, node: NodeEntry) -> bool:
-        """Like `waits_for_a_person`, but an answer of no holds for WAITING_POLL_SECONDS."""
-        if time.monotonic() - self._not_waiting_at.get(node.name, -math.inf) < WAITING_POLL_SECONDS:
+        """Like `waits_for_a_person`, but it looks only every WAITING_POLL_SECONDS. Most nodes answer before the first look."""
+        now = time.monotonic()
+        if now - self._not_waiting_at.setdefault(node.name, now) < WAITING_POLL_SECONDS:
             return False
         if self.waits_for_a_person(node):
             return True

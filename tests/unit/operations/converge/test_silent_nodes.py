@@ -205,7 +205,8 @@ def containers_with(status: str, printed: str, log: bytes) -> tuple[Containers, 
     ],
     ids=["it waits", "whatever it logs", "the log is from its last run", "release 0.8 waits", "release 0.8 runs", "frozen"],
 )
-def test_a_node_that_waits_for_a_person_ends_the_wait(status: str, printed: str, log: bytes, gives_up: bool) -> None:
+def test_a_node_that_waits_for_a_person_ends_the_wait(status: str, printed: str, log: bytes, gives_up: bool, monkeypatch) -> None:
+    monkeypatch.setattr(node_containers, "WAITING_POLL_SECONDS", 0)
     containers, _ = containers_with(status, printed, log)
     reason = containers.gave_up(containers.inventory.data_nodes[:1])
     assert (log.decode() in str(reason)) == gives_up
@@ -213,7 +214,7 @@ def test_a_node_that_waits_for_a_person_ends_the_wait(status: str, printed: str,
 
 def test_a_poll_starts_a_process_in_a_silent_node_every_two_seconds(monkeypatch) -> None:
     containers, scripts = containers_with("running", "waiting no", b"")
-    for now in (10.0, 11.0, 11.9, 12.0, 13.0):
+    for now in (10.0, 11.0, 11.9, 12.0, 13.0, 14.0):
         monkeypatch.setattr(node_containers, "time", SimpleNamespace(monotonic=lambda now=now: now))
         containers.gave_up(containers.inventory.data_nodes[:1])
     assert len(scripts) == 2
