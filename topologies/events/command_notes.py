@@ -20,7 +20,7 @@ from typing import Any
 
 from topologies.docker.engine.docker_client import docker_client
 from topologies.events.event import Record
-from topologies.events.event_files import append, find_nodes
+from topologies.events.event_files import FoundNode, append, find_nodes
 from topologies.events.location import Location
 from topologies.events.node_records import DOCKER_ERRORS, DOCKER_SECONDS
 from topologies.events.preserve import preserve_causes, unsaved_alerts
@@ -167,17 +167,22 @@ class _Delivery:
             candidates = nodes[:1]  # Each of these needs a container of its own.
         wanted = 2 if len(location.engines) == 1 else 1
         engine = location.inventory.engine if location.inventory else None
-        copies = 0
-        for node in candidates[: wanted + 1]:
+        written: list[FoundNode] = []
+
+        def write(node: FoundNode) -> None:
             try:
                 append(client, location.stack, node, self._records, engine)
             except DOCKER_ERRORS as error:
                 log.info("%s has no note of this command: %s", node.name, error)
-                continue
-            copies += 1
-            if copies == wanted:
-                break
-        return copies
+            else:
+                written.append(node)
+
+        writers = [_in_background(partial(write, node)) for node in candidates[:wanted]]
+        for writer in writers:
+            writer.join()
+        if len(written) < wanted < len(candidates):
+            write(candidates[wanted])
+        return len(written)
 
 
 def _in_background(work: Callable[[], object]) -> Thread:
