@@ -53,6 +53,7 @@ def show_status(stack: Stack, as_json: bool, watch: bool, interval: float) -> Ex
         gathering = pool.submit(gather_all_facts, fleet, access, observation)
         # These two need only CPU time, so they fill the wait for Docker.
         edits = stack.edit_notes()
+        console = None if as_json else make_console()
         facts = gathering.result()
         observation = facts.observation  # it has lags and missing files, too
         judged = diagnose(replace(facts, notes=(*facts.notes, *returned.result(), *exposure.result())))
@@ -63,10 +64,10 @@ def show_status(stack: Stack, as_json: bool, watch: bool, interval: float) -> Ex
         hints += describe_incidents(incidents.result(), events_command)
         if watch:
             _watch(fleet, access, hints, as_json, interval)
-    if as_json:
+    if console is None:
         print_json(data(observation, inventory, judged, hints) | {"kept_files": list(map(asdict, facts.kept))})
     elif observation.answering:
-        make_console().print(view(observation, inventory, judged, hints), crop=False)
+        console.print(view(observation, inventory, judged, hints), crop=False)
     else:
         raise Unreachable(f"stack {inventory.stack}: ", judged.causes[0].message)
     return exit_code_of(observation, judged)

@@ -1,13 +1,13 @@
 """Gathers the facts about a stack's servers, containers and volumes. `topologies/checks/examination.py` adds the others."""
 
 import time
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 
 from topologies.docker.containers.container_comparison import SET_BACK
 from topologies.docker.engine.stack_engines import StackEngines
-from topologies.docker.volumes.node_volumes import read_volumes
+from topologies.docker.volumes.node_volumes import Volume, read_volumes
 from topologies.errors import ToolkitError
 from topologies.health.diagnosing.lost_shards import lost_shards
 from topologies.health.diagnosing.problems import find_problems
@@ -39,8 +39,8 @@ def gather_node_facts(fleet: Fleet, access: Access, observation: Observation) ->
     observation = with_missing_keys(fleet, _with_refusals(fleet, observation), inventory)
     observation = with_lags(fleet, observation, inventory)
     with ThreadPoolExecutor(3) as pool:
-        crashes = pool.submit(lambda: tuple(recent_crashes(observation, inventory)))
         volumes = pool.submit(_with_files, observation, inventory)
+        crashes = pool.submit(lambda: tuple(recent_crashes(observation, inventory)))
         containers = pool.submit(lambda: tuple(container_drift(inventory, answering)))
         facts = Facts(
             inventory,
@@ -91,8 +91,10 @@ def _with_refusals(fleet: Fleet, observation: Observation) -> Observation:
 
 
 def _with_files(observation: Observation, inventory: Inventory) -> Observation:
-    observation = with_missing_files(observation, inventory, [node.name for node in inventory.data_nodes])
-    return with_volumes(observation, inventory, _nodes_to_read(observation, inventory))
+    with ThreadPoolExecutor(1) as pool:
+        volumes = pool.submit(_read_volumes, inventory, _nodes_to_read(observation, inventory))
+        observation = with_missing_files(observation, inventory, [node.name for node in inventory.data_nodes])
+    return _adding_volumes(observation, volumes.result())
 
 
 def _nodes_to_read(observation: Observation, inventory: Inventory) -> set[str]:
@@ -109,7 +111,14 @@ def with_ages(observation: Observation, inventory: Inventory) -> Observation:
 
 def with_volumes(observation: Observation, inventory: Inventory, names: Collection[str]) -> Observation:
     """Add the volumes of these data nodes. For a stopped one that takes a second, and for a lost host a timeout."""
-    volumes = read_volumes(inventory, [node for node in inventory.data_nodes if node.name in names])
+    return _adding_volumes(observation, _read_volumes(inventory, names))
+
+
+def _read_volumes(inventory: Inventory, names: Collection[str]) -> dict[str, Volume]:
+    return read_volumes(inventory, [node for node in inventory.data_nodes if node.name in names])
+
+
+def _adding_volumes(observation: Observation, volumes: Mapping[str, Volume]) -> Observation:
     return replace(
         observation, nodes=tuple(replace(node, volume=volumes.get(node.name, node.volume)) for node in observation.nodes)
     )

@@ -1,5 +1,7 @@
 """Judges a stack's backups against its objectives, from the status that its agent and jobs recorded. Pure."""
 
+__lazy_modules__ = ["topologies.backup.repository.suspect_backups"]
+
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime, tzinfo
