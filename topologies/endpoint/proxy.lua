@@ -238,7 +238,10 @@ end
 core.register_service("full", "tcp", function(client) client:send("-ERR max number of clients reached\r\n") end)
 register_route("write", function() return route.writer end)
 register_route("read", next_reader)
-core.register_action("connected", { "tcp-res" }, function(txn) connecting[txn:get_var("txn.number")] = nil end)
+core.register_action("connected", { "tcp-res" }, function(txn)
+    local number = txn:get_var("txn.number")
+    if number then connecting[number] = nil end -- a client that was refused has none
+end)
 
 core.register_init(function()
     reload_settings()

@@ -22,6 +22,8 @@ def test_a_full_endpoint_refuses_at_once_and_leaves_the_operator_a_way_in(stack,
         assert stack.script("cli", "ROLE").ok().output.startswith("master")
         stack.script("switchover").ok()
     wait_until("a sound stack", lambda: "" if stack.script("status").code == 0 else "not yet", HANG_SECONDS)
+    log = run(["docker", "logs", access.inventory.endpoints[0].container], stack.env).ok().text
+    assert "runtime error" not in log
 
 
 def test_a_full_primary_is_named_by_every_command_and_not_taken_for_dead(stack, access):
