@@ -95,8 +95,8 @@ watch_role() {
     followed=$link_primary
 }
 
-# announce_handover SUCCESSOR: after a stop, the successor finds nobody to ask. So it is told with a command that nobody else has a
-# use for, and that INFO counts.
+# announce_handover SUCCESSOR: after a stop, the successor cannot ask the former primary whether the failover was planned.
+# So the primary sends it a command that no other client uses, and the successor reads that command's count in INFO.
 announce_handover() {
     local successor="$1"
     ask admin "$successor" "$PORT" SLOWLOG HELP >/dev/null

@@ -31,7 +31,7 @@ class _Tracking(TargetConnection):
         self.changes(packed("HELLO", 3), packed("CLIENT", "TRACKING", "ON", "BCAST", *options))
 
     def changes(self, *commands: bytes) -> list[list[bytes] | None]:
-        """The names in each message that has come until now; None stands for a flush. Raises TargetMoved and CheckFailed."""
+        """The names in each message that has arrived; None stands for a flush. Raises TargetMoved and CheckFailed."""
         messages: list[list[bytes] | None] = []
         try:
             if (stream := self._connection._sock) is None:
@@ -62,7 +62,7 @@ class LiveWrites:
         self._failure: ToolkitError | None = None
 
     def among(self, keys: Iterable[Key]) -> set[Key]:
-        """Those of the keys that have changed until now. Raises what kept a message from being read."""
+        """Those of the keys that have changed so far. Raises what kept a message from being read."""
         self.read()
         return {key for key in keys if self._is_flushed or key[1] in self._names}
 
