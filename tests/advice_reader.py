@@ -7,8 +7,8 @@ CONSENTS = re.compile(r"--accept-loss\b|--abandon\b|--data[ =]delete\b|change\.a
 """What a user must type before any command gives up data."""
 
 _QUOTED = rf"`(?P<quoted>(?:{PROGRAM}|docker) [^`]+)`"
-_BARE = rf"(?<![\w/`-])(?P<bare>{PROGRAM} [a-z -]+ (?:[\w-]+/\w+ )?--(?:(?![,.:] |[,.:]$| && )[^;()`\n])*)"
-"""Without backticks, only an option tells a command from a sentence that names the program. A kept folder may precede it."""
+_BARE = rf"(?<![\w/`-])(?P<bare>{PROGRAM} [a-z -]+ (?:[\w-]+/\w+ )*--(?:(?![,.:] |[,.:]$| && )[^;()`\n])*)"
+"""Without backticks, only an option tells a command from a sentence that names the program. Kept folders may precede it."""
 _COMMAND = re.compile(f"{_QUOTED}|{_BARE}", re.MULTILINE)
 _PLACEHOLDER = re.compile(r"…|[<>|]|(?:^|[ =])(?:FILE|NAME|NODE|ID|DIR|TIME|HOST|STACK|EMPTY_STACK|URL|N)(?:$| )")
 
