@@ -45,12 +45,15 @@ class Seen:
 
 
 def look_at(stack):
-    with Fleet(stack.access()) as fleet:
+    access = stack.access()
+    with Fleet(access) as fleet:
         answers = fleet.each(lambda link: info_fields(text(link.ask("INFO"))), seconds=30)
     seen = {}
     for name, answer in answers.items():
         info = {} if isinstance(answer, ToolkitError) else answer
-        seen[name] = Seen(stack.container(name).id, info.get("run_id"), info.get("role") == "master", info.get("master_replid"))
+        # A server without replicas also gets a new replication id when it first sends a snapshot, as for the trial of its data.
+        history = info.get("master_replid") if access.inventory.replicas else None
+        seen[name] = Seen(stack.container(name).id, info.get("run_id"), info.get("role") == "master", history)
     return seen
 
 
