@@ -9,8 +9,9 @@ import os
 import pty
 import shlex
 import subprocess
+import sys
 import time
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from itertools import pairwise
@@ -30,6 +31,7 @@ class Shape:
     spec: Mapping[str, Any]
     keys: int = 0
     value_bytes: int = 0
+    more_backups: int = 0
 
 
 ONE_NODE = {"topology": "standalone", "memory": {"maxmemory": "1gb"}}
@@ -38,13 +40,20 @@ SHAPES = {
     "24-nodes": Shape({"topology": "cluster", "shards": 12, "memory": {"maxmemory": "64mb"}}),
     "small-keys": Shape(ONE_NODE, keys=3_000_000, value_bytes=16),
     "huge-keys": Shape(ONE_NODE, keys=4, value_bytes=64 << 20),
+    "200-backups": Shape(ONE_NODE, more_backups=199),
 }
 COMMANDS = (
     "ls", "status", "drift", "logs", "connection", "cli PING", "doctor", "metrics-config", "kept list",
     "repair --dry-run", "digest", "advise", "backup create", "backup list", "backup show", "backup verify", "backup check",
     "backup prune --dry-run", "backup export exported", "restore --accept-loss --yes", "up --dry-run", "up --yes",
-    "down --dry-run", "verify",
+    "down --dry-run", "verify", "events", "cli --backup latest PING", "restore --merge",
 )  # fmt: skip
+PYTHON_CALLS = (
+    "client().ping()",
+    "export_backup('exported-by-python', progress=print)",
+    "restore(accept_loss=True, progress=print)",
+)
+"""Each is called on `open_stack()`, in a new interpreter."""
 KEYS_PER_SCRIPT = 250_000
 FILL = "for n = ARGV[1] + 1, ARGV[2] do redis.call('SETRANGE', 'key:' .. n, ARGV[3] - 1, 'x') end"
 
@@ -65,7 +74,10 @@ def main(names: Annotated[list[str] | None, typer.Argument(help=f"{', '.join(SHA
     for name in names or SHAPES:
         with installed("every", SHAPES[name].spec) as installation:
             fill(installation, SHAPES[name])
-            timings = [at_terminal(installation, command) for command in COMMANDS]
+            timings = [at_terminal(installation, command, installation.words(command)) for command in COMMANDS]
+            for call in PYTHON_CALLS:
+                program = f"from topologies import open_stack; open_stack().{call}"
+                timings.append(at_terminal(installation, f"Python: {call}", [sys.executable, "-P", "-c", program]))
         table = Table("command", "exit code", "s", "CPU, s", "longest silence, s", title=name)
         for timing in sorted(timings, key=lambda timing: -timing.seconds):
             figures = (timing.seconds, timing.cpu_seconds, timing.silent_seconds)
@@ -77,13 +89,15 @@ def fill(installation: Installation, shape: Shape) -> None:
     for first in range(0, shape.keys, KEYS_PER_SCRIPT):
         last = min(first + KEYS_PER_SCRIPT, shape.keys)
         installation.run(f"cli -e EVAL {shlex.quote(FILL)} 0 {first} {last} {shape.value_bytes}")
+    for _ in range(shape.more_backups):
+        installation.run("backup create --no-digest")
 
 
-def at_terminal(installation: Installation, command: str) -> Timing:
+def at_terminal(installation: Installation, command: str, words: Sequence[str]) -> Timing:
     screen, terminal = pty.openpty()
     moments = [time.monotonic()]
     with subprocess.Popen(
-        installation.words(command),
+        words,
         env={**installation.environment, "TERM": "xterm", "PAGER": "cat"},
         cwd=installation.place.folder,
         stdin=subprocess.DEVNULL,
