@@ -90,7 +90,13 @@ def merge(
         decision = Decision.OVERWRITE
     access = current_access(stack_of(context, stack))
     inventory, listing = access.inventory, _listing(access.inventory)
-    chosen = _in_merge_order(_choose(inventory, listing, names), decision)
+    # The newest files first: of a key that several folders have, the first one merged stays.
+    chosen = sorted(_choose(inventory, listing, names), key=lambda kept: (kept.written_at, kept.lacking_bytes), reverse=True)
+    if overwrite and len(chosen) > 1:
+        raise UsageError(
+            "--overwrite takes one folder at a time, because the values of an older one would replace those of a newer one",
+            take_kept_state(inventory.stack, chosen[0].name),
+        )
     target = _writable_site(access, chosen[0]) if chosen else access
     reports, lines, is_incomplete = [], list[str](), False
     found: dict[str, Findings] = {}
@@ -106,7 +112,7 @@ def merge(
                 reports.append(_as_data(kept) | {"error": str(error)})
                 lines.append(advised(f"{kept.name} cannot be merged: ", error, _discard(inventory, [kept])).text)
                 continue
-            except CheckFailed as error:  # the other folders must wait, or older values would win
+            except CheckFailed as error:  # older folders must wait, or their values would win
                 done = "".join(f"{line}\n" for line in lines)
                 raise CheckFailed(f"{done}{kept.name} is not merged: ", error, _discard(inventory, [kept])) from None
             if not dry_run:
@@ -163,25 +169,17 @@ def _record(inventory: Inventory, kept: KeptFiles, target: Access, findings: Fin
         mark_conflicts(inventory, kept)
 
 
-def _in_merge_order(folders: Sequence[KeptFiles], decision: Decision) -> list[KeptFiles]:
-    """Of a key that several folders have, the newest state must stay. That is the first one merged, unless each overwrites."""
-    oldest_first = sorted(folders, key=lambda kept: (kept.written_at, kept.lacking_bytes))
-    return oldest_first if decision is Decision.OVERWRITE else oldest_first[::-1]
-
-
 def _ways_out(stack: str, found: Mapping[str, Findings]) -> list[Advice]:
-    """What a person can decide about the conflicts of these folders. Each way is one command for all of them."""
+    """What a person can decide about the conflicts of these folders."""
     with_missing_keys = [name for name, findings in found.items() if findings.has_missing_conflicts]
     undecided = [name for name, findings in found.items() if findings.needs_a_person]
-    conflicting = [name for name, findings in found.items() if findings.conflicts]
     ways = []
     if with_missing_keys:
         when = "to add the keys that the stack lacks, even if your application has deleted them"
         ways.append(Remedy.MERGE_KEPT(stack, *with_missing_keys, "--add-missing", when=when))
     if undecided:
         ways.append(keep_stack_state(stack, undecided))
-    if conflicting:
-        ways.append(take_kept_state(stack, conflicting))
+    ways += [take_kept_state(stack, name) for name, findings in found.items() if findings.conflicts]
     return ways
 
 

@@ -284,7 +284,7 @@ def test_a_folder_of_release_0_4_waits_for_a_person_and_may_end_within_a_command
     assert_silent(outages)
 
 
-def test_one_decision_covers_all_folders_and_the_newest_wins(create) -> None:
+def test_of_several_folders_the_newest_wins(create) -> None:
     outages = create("replication", persistence=RDB)
     stack = outages.stack
     for day, value in ((1, "older"), (2, "newer")):
@@ -298,7 +298,9 @@ def test_one_decision_covers_all_folders_and_the_newest_wins(create) -> None:
     conflicts = kept(stack, "merge").failed(10)
     follow(Remedy.MERGE_KEPT, conflicts, stack.env, having="--add-missing").failed(10)
     assert outages.ask("node-1", "MGET", "changed", "missing") == ["live", "newer"]
-    follow(Remedy.MERGE_KEPT, stack.script("status").failed(10), stack.env, having="--overwrite").ok()
+    refused = kept(stack, "merge", "--overwrite", "--accept-loss").failed(64).says("one folder at a time")
+    follow(Remedy.MERGE_KEPT, refused, stack.env).ok()
+    follow(Remedy.DISCARD_KEPT, stack.script("status").failed(10), stack.env).ok()
     assert outages.ask("node-1", "MGET", "changed", "missing") == ["newer", "newer"]
     assert_silent(outages)
 

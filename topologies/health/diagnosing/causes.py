@@ -364,7 +364,7 @@ def _kept_files(facts: Facts, _problems: Sequence[Problem]) -> Found:
             advice = merge_refusal(inventory, kept, inventory.engine_address(inventory.node(kept.node).docker_host)).advice
         elif kept.verdict == "conflicts":  # another merge would only find them again
             listing = Remedy.MERGE_KEPT(facts.stack, *conflicting, "--dry-run", when="to list the conflicts")
-            advice = [listing, keep_stack_state(facts.stack, conflicting), take_kept_state(facts.stack, conflicting)]
+            advice = [listing, keep_stack_state(facts.stack, conflicting), take_kept_state(facts.stack, kept.name)]
         yield PlainProblem(ProblemKind.KEPT_FILES, (kept.node,), f"the kept files {kept.name} {kept.meaning}"), advice
 
 
