@@ -83,7 +83,7 @@ class Alert:
     @property
     def is_urgent(self) -> bool:
         """Whether the alert is evaluated every second. Those rules cost more than all others together."""
-        return "redis_shard_without_primary" in self.condition
+        return "_without_primary" in self.condition
 
     @property
     def needs_agent(self) -> bool:
@@ -119,6 +119,12 @@ unless on (stack, shard) redis_node_standby_lag_seconds{$own}"""
 TWO_PRIMARIES = """\
 group by (stack, shard) (count by (stack, shard) (redis_node_role{$own, role="primary"}) > 1)
 unless on (stack) redis_operation{$own, operation=~"up|restore"}"""
+
+ORPHANED_REPLICA = 'redis_node_role{$own, role="replica"} and on (stack, shard) redis_shard_without_primary{$own}'
+"""A replica that answers while no primary does. A successor that monitoring cannot reach yet is no sign of a failure."""
+
+CRASH_NOTICES = 'redis_commands_total{$own, cmd="config|help"}'
+"""How often a node has replaced a crashed primary at once (topologies/node/crash.sh). The series begins with the first time."""
 
 RESTARTS = """\
 count_over_time((
@@ -191,14 +197,19 @@ unless on (stack, shard) redis_node_role{$own, role="primary"}""",
         unseen="and on (stack, node) redis_endpoint_up{$own} == 0",
     ),
     # A primary that is cut off from its peers may still answer here. A planned switchover leaves a shorter gap or overlap.
+    # So does the immediate failover after a crash, which is therefore announced.
     Alert(
         "RedisFailover",
-        """\
-redis_node_role{$own, role="primary"}
-and on (stack, node) max_over_time(redis_node_role{$own, role="replica"}[1m])
-and on (stack, shard) (
-  sum_over_time(redis_shard_without_primary{$own}[${recent}s]) > $planned
-  or sum_over_time(redis_shard_with_two_primaries{$own}[${recent_overlap}s]) > $overlap
+        f"""\
+redis_node_role{{$own, role="primary"}}
+and on (stack, node) max_over_time(redis_node_role{{$own, role="replica"}}[1m])
+and on (stack, node) (
+  sum_over_time(redis_node_without_primary{{$own}}[${{recent}}s]) > $planned
+  or redis_node_role{{$own}}
+    and on (stack, shard) sum_over_time(redis_shard_with_two_primaries{{$own}}[${{recent_overlap}}s]) > $overlap
+  or changes({CRASH_NOTICES}[1m]) > 0
+  or {CRASH_NOTICES} and on (stack, node)
+    count_over_time({CRASH_NOTICES}[1m]) < ignoring (cmd) count_over_time(redis_uptime_in_seconds{{$own}}[1m])
 )""",
         "0", "warning", "the primary of shard $shard of stack $stack failed, and $node has replaced it",
         applies=has_replicas, shown_for="5m", during="restore", unseen="",
@@ -482,6 +493,7 @@ def rules(inventory: Inventory, with_agent: bool = True) -> dict[str, Any]:
     spec = inventory.declared
     known = _known(inventory)
     gap = {"record": "redis_shard_without_primary", "expr": _filled(WITHOUT_PRIMARY, known)}
+    orphan = {"record": "redis_node_without_primary", "expr": _filled(ORPHANED_REPLICA, known)}
     overlap = {"record": "redis_shard_with_two_primaries", "expr": _filled(TWO_PRIMARIES, known)}
     chosen = [alert for alert in ALERTS if alert.applies(spec) and (with_agent or not alert.needs_agent)]
     urgent = [_rule(alert, known, with_agent) for alert in chosen if alert.is_urgent]
@@ -490,7 +502,7 @@ def rules(inventory: Inventory, with_agent: bool = True) -> dict[str, Any]:
         others.append(_heartbeat(inventory.stack))
     return {
         "groups": [
-            {"name": f"{inventory.stack}-roles", "interval": "1s", "rules": [gap, overlap, *urgent]},
+            {"name": f"{inventory.stack}-roles", "interval": "1s", "rules": [gap, orphan, overlap, *urgent]},
             {"name": inventory.stack, "interval": "15s", "rules": others},
         ]
     }

@@ -131,6 +131,9 @@ replace_crashed_primary() {
     elect_successor
 }
 
+# This failover is as quick as a switchover. So monitoring is told with a command that INFO counts (topologies/monitoring/alerts.py).
+announce_crash() { reply_seconds=1 ask admin "$successor" "$PORT" CONFIG HELP >/dev/null; }
+
 # Tries once for each crash: when the server has ended, or at the next start if the whole container was killed.
 # It is a subshell, so its variables and those of the elections end with it.
 fail_over_after_crash() (
@@ -145,6 +148,7 @@ fail_over_after_crash() (
     end_forked_children
     if replace_crashed_primary; then
         say "the server crashed: $successor took over after $(($(now_ms) - crashed_ms)) ms"
+        announce_crash
         sleep "$LINGER_SECONDS"
     else
         say "the server crashed: no immediate failover, because $obstacle"

@@ -23,7 +23,7 @@ COMMON = {"monitoring": {}, "parameters": {"enable-debug-command": "yes"}, "memo
 SECONDS = 120
 COLUMNS, ROWS = 80, 24
 MAXCLIENTS = 60
-FLOOD, FULL = "RedisConnectionsRejected", "RedisMemoryAlmostFull"
+FAILOVER, FLOOD, FULL = "RedisFailover", "RedisConnectionsRejected", "RedisMemoryAlmostFull"
 
 
 def as_user(stack: Stack, user: str, *arguments: str) -> Result:
@@ -82,6 +82,7 @@ def live_through_a_night(stack: Stack) -> list[str]:
     return [
         f"{crashed} crashed: assertion",
         f"unplanned failover {crashed} -> {successor}, no lost writes found",
+        f"alert {FAILOVER} on {successor}",
         f"alert {FLOOD} on {successor}",
         f"alert {FULL} on",
         f"bob@{machine}: up, exit 0, git {commit}: parameters.hz unset -> 30",
@@ -97,7 +98,10 @@ def screen_with(stack: Stack, story: list[str]) -> list[str]:
     print(shown.output)
     lines = shown.ok().says(*story).output.splitlines()
     as_json = as_user(stack, "carol", "events", "--json").ok().output
-    assert [event["kind"] for event in json.loads(as_json)["events"]].count("failover") == 1
+    events = json.loads(as_json)["events"]
+    (failover,) = (event for event in events if event["kind"] == "failover")
+    alerted = [event["subject"] for event in events if event["kind"] == "alert" and event["alert"] == FAILOVER]
+    assert alerted == [failover["to"]], "the crash raises it, and no planned switchover does"
     for secret in ("secret", *(stack.access().credentials.password(user) for user in ("admin", "app"))):
         assert secret not in as_json
     return lines

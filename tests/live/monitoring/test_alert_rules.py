@@ -92,6 +92,12 @@ SWITCHED_OVER_TWICE = SWITCHED_OVER | {
     f'redis_node_role{{{REPLICA}, role="replica"}}': "1x20 stale _x18 1x560",
     f'redis_node_role{{{REPLICA}, role="primary"}}': "_x23 1x14 stale",
 }
+SWITCHED_TO_UNREACHED = SWITCHED_OVER | {  # monitoring has no connection yet to a node that was just replaced
+    f'redis_node_role{{{REPLICA}, role="replica"}}': "1x9 stale",
+    f'redis_node_role{{{REPLICA}, role="primary"}}': "_x28 1x571",
+}
+CRASH_NOTICES = f'redis_commands_total{{{REPLICA}, cmd="config|help"}}'
+SCRAPED_SWITCH = SWITCHED_OVER | {f"redis_uptime_in_seconds{{{REPLICA}}}": "900+1x599"}
 FILLING = {f"redis_memory_used_bytes{{{PRIMARY}}}": f"{150 * MIB}+{MIB // 4}x200 {200 * MIB}x400"}
 """Memory use that grows by 0.25 MiB per second, and stops after 200 s."""
 RESTORED = {
@@ -162,6 +168,10 @@ CASES: tuple[tuple[str, Mapping[str, str], int, set[str]], ...] = (
     ("cluster", SWITCHED_OVER, 100, set()),
     ("cluster", SLOWLY_SWITCHED_OVER, 25, set()),
     ("cluster", SWITCHED_OVER_TWICE, 43, set()),
+    ("cluster", SWITCHED_TO_UNREACHED, 30, set()),
+    ("cluster", SCRAPED_SWITCH | {CRASH_NOTICES: "_x25 1x574"}, 30, {"RedisFailover"}),
+    ("cluster", SCRAPED_SWITCH | {CRASH_NOTICES: "1x24 2x574"}, 30, {"RedisFailover"}),
+    ("cluster", SCRAPED_SWITCH | {CRASH_NOTICES: always(1)}, 30, set()),  # of an earlier crash
     ("cluster", FAILED_OVER, 27, set()),
     ("cluster", FAILED_OVER, 30, {"RedisFailover"}),
     ("sentinel", FAILED_OVER, 31, {"RedisFailover"}),  # 8 s without a primary, and 9 s are allowed
