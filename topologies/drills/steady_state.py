@@ -15,6 +15,7 @@ from topologies.errors import CheckFailed, ToolkitError
 from topologies.health.diagnosing.diagnosis import Diagnosis, diagnose_servers
 from topologies.health.observing.data_work import DataWork
 from topologies.health.observing.observation import NodeState, Observation, observe_fleet, observe_stack
+from topologies.health.observing.replica_lag import with_lags
 from topologies.health.observing.shards import live_shards
 from topologies.health.observing.trial_writes import try_writes
 from topologies.operations.converge.data_files import save_changes
@@ -36,7 +37,12 @@ PAUSE_PER_PROCESSOR_SECOND = 4
 def _examine(access: Access) -> tuple[Observation, Diagnosis]:
     with Fleet(access) as fleet:
         observation = observe_fleet(fleet, access.inventory)
-        return observation, diagnose_servers(observation, access.inventory, try_writes(fleet, observation))
+        refusals = try_writes(fleet, observation)
+        found = diagnose_servers(observation, access.inventory, refusals)
+        if found.causes:  # Lag comes last, because measuring it takes time.
+            return observation, found
+        observation = with_lags(fleet, observation, access.inventory)
+        return observation, diagnose_servers(observation, access.inventory, refusals)
 
 
 def find_problem(access: Access) -> str | None:

@@ -4,9 +4,11 @@ from collections.abc import Callable
 
 from topologies.docker.containers.node_containers import Containers
 from topologies.health.diagnosing.problems import shape_problems
+from topologies.health.diagnosing.replication_problems import lagging_replicas
 from topologies.health.observing.data_work import DataWork, SlowAnswers
 from topologies.health.observing.key_counts import with_missing_keys
 from topologies.health.observing.observation import Observation, observe_fleet
+from topologies.health.observing.replica_lag import with_lags
 from topologies.operations.converge.looping_replicas import LoopingReplicas
 from topologies.operations.converge.silent_nodes import SilentNodes
 from topologies.remedies import Message
@@ -38,6 +40,10 @@ def await_settled(
     while True:
         observation = with_missing_keys(fleet, observe_fleet(fleet, inventory), inventory)
         problem = problem_of(observation)
+        if problem is None:  # Lag comes last, because measuring it takes time.
+            observation = with_lags(fleet, observation, inventory)
+            if any(lagging_replicas(observation, inventory)):
+                problem = problem_of(observation)
         if work.advances(slow_answers.added_to(observation)):
             quiet.restart()
         if problem is None or not quiet.left:
