@@ -19,6 +19,9 @@ SUBJECT_LABELS = (("problem", "problem "), ("node", ""), ("docker_host", "host "
 """The first of these that an alert has says what it is about."""
 MOST_SAVED = 400
 """Episodes in one record, which has to fit into an argument of a process."""
+REPORT_SECONDS = 3600
+"""On several hosts, monitoring reports to the nodes at least this often."""
+LATE_REPORT_SECONDS = 300
 
 Ask = Callable[[str], str]
 """Sends a path to Prometheus and returns the answer. Raises Unreachable."""
@@ -72,13 +75,28 @@ def joined(pieces: Iterable[Episode]) -> list[Episode]:
 
 
 def saved_episodes(records: Sequence[Record]) -> list[Episode]:
-    """Those that commands have copied to the nodes."""
+    """Those that commands or monitoring have copied to the nodes."""
     return [Episode(**fields) for record in records if record.kind == "alerts" for fields in record.fields["episodes"]]
 
 
 def as_record(episodes: Sequence[Episode], now: float) -> Record:
     newest = sorted(episodes, key=lambda episode: episode.began)[-MOST_SAVED:]
     return Record(now, "alerts", fields={"episodes": [asdict(episode) for episode in newest]})
+
+
+def as_report(episodes: Sequence[Episode], now: float) -> Record:
+    """A record from monitoring itself. It has all alerts that fire, and those that have ended since the last report."""
+    record = as_record(episodes, now)
+    return replace(record, fields={**record.fields, "is_report": True})
+
+
+def firing_by_report(records: Sequence[Record], now: float) -> list[Episode] | None:
+    """The alerts that fire by the last report of monitoring; None if it has stopped reporting. Pure."""
+    reports = [record for record in records if record.kind == "alerts" and record.fields.get("is_report")]
+    last = max(reports, key=lambda record: record.at, default=None)
+    if last is None or now - last.at > REPORT_SECONDS + LATE_REPORT_SECONDS:
+        return None
+    return [replace(episode, last_seen=max(now, episode.last_seen)) for episode in saved_episodes([last]) if not episode.ended]
 
 
 def alert_events(episodes: Iterable[Episode]) -> Iterator[Event]:

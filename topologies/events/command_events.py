@@ -52,10 +52,9 @@ def _result(command: str, exit_code: int | None) -> str | None:
 
 
 def backup_events(records: Sequence[Record]) -> Iterator[Event]:
-    """What the agent has done by its schedule (topologies/backup/agent/event_notes.py)."""
-    for record in records:
-        if record.kind != "backup":
-            continue
+    """What the agent has done by its schedule (topologies/backup/agent/event_notes.py). Several volumes may have a record."""
+    distinct = {record.line: record for record in records if record.kind == "backup"}
+    for record in distinct.values():
         step, backup, error = record.text("step"), record.text("id"), record.text("error")
         subject = {"create": "backup", "verify": "verification of backup"}.get(step, step)
         words = ("scheduled", subject, backup, f"failed: {error}" if error else "ok")

@@ -66,7 +66,7 @@ def parse_records(node: str, text: str) -> Iterator[Record]:
         try:
             fields = json.loads(start + rest) if start else {}
             record = Record(float(fields.pop("at")), str(fields.pop("kind")), node, fields)
-        except ValueError, KeyError, TypeError:
+        except (ValueError, KeyError, TypeError):
             continue
         if 0 < record.at < LAST_SECOND:
             yield record

@@ -10,7 +10,7 @@ from topologies.backup.docker_objects import home_volume
 from topologies.docker.engine.docker_client import docker_client
 from topologies.docker.volumes.node_volumes import has_volume
 from topologies.errors import ToolkitError, Unreachable
-from topologies.events.alert_history import Episode, alert_events, joined, read_episodes, saved_episodes
+from topologies.events.alert_history import Episode, alert_events, firing_by_report, joined, read_episodes, saved_episodes
 from topologies.events.command_events import backup_events, command_events
 from topologies.events.event import Event, Kind, Record
 from topologies.events.event_files import read_volume
@@ -51,10 +51,14 @@ def gather_timeline(location: Location, access: Callable[[], Access], since: flo
         raise Unreachable(f"stack {location.stack} has no nodes and no data, so there are no events")
     live, unread_alerts = reading_alerts.result()
     backups, unread_backups = reading_backups.result()
+    if unread_alerts and (firing := firing_by_report(nodes.records, time.time())) is not None:
+        live = firing
+        unread_alerts = []
 
     of_nodes = node_events(nodes.records, location.inventory)
+    of_backups = backup_events([*backups, *nodes.records])
     episodes = _episodes(saved_episodes(nodes.records), live)
-    events = [*command_events(nodes.records), *of_nodes, *backup_events(backups), *slow_logs.events, *alert_events(episodes)]
+    events = [*command_events(nodes.records), *of_nodes, *of_backups, *slow_logs.events, *alert_events(episodes)]
     if until is None:  # The clock of a Docker host may be ahead of this one.
         until = max([time.time(), *(event.at for event in events)])
     chosen = [*_already_firing(episodes, since), *(event for event in events if since <= event.at <= until)]
@@ -88,7 +92,7 @@ def _live_episodes(location: Location, since: float) -> tuple[list[Episode], lis
         monitoring.state()  # raises if this machine's container watches only other stacks
         return read_episodes(monitoring.ask_prometheus, location.stack, time.time(), since), []
     except DOCKER_ERRORS as error:
-        return [], [f"the alerts since the last `up`: {error!s}"]
+        return [], [f"the latest alerts: {error!s}"]
 
 
 def _episodes(saved: Sequence[Episode], live: Sequence[Episode]) -> list[Episode]:
@@ -111,8 +115,9 @@ def _already_firing(episodes: Sequence[Episode], since: float) -> list[Event]:
 
 
 def _backup_records(location: Location) -> tuple[list[Record], list[str]]:
-    """The agent runs on the Docker engine of the machine that has deployed the stack."""
-    is_scheduled = location.spec is not None and location.spec.backup.schedule is not None
+    """The records on the agent's own volume. On several hosts, the nodes have them too."""
+    spec = location.spec
+    is_needed = spec is not None and spec.backup.schedule is not None and not spec.hosts
     try:
         with closing(docker_client(LOCAL_HOST, DOCKER_SECONDS)) as client:
             if has_volume(client, home_volume(location.stack)):
@@ -120,7 +125,7 @@ def _backup_records(location: Location) -> tuple[list[Record], list[str]]:
         reason = "their agent does not run on this machine's Docker engine"
     except DOCKER_ERRORS as error:
         reason = str(error)
-    return [], [f"the scheduled backups: {reason}"] if is_scheduled else []
+    return [], [f"the scheduled backups: {reason}"] if is_needed else []
 
 
 def erased_slow_logs(events: Sequence[Event], nodes: Sequence[str], since: float, until: float) -> dict[str, float]:

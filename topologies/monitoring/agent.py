@@ -19,6 +19,7 @@ from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
 from topologies.monitoring import image, networking, programs
+from topologies.monitoring.alert_relay import AlertRelays
 from topologies.monitoring.deliveries import Deliveries
 from topologies.monitoring.diagnoses import Diagnoses
 from topologies.monitoring.exposition import metrics_server
@@ -71,11 +72,12 @@ class Agent:
         self._open_alerts = OpenAlerts(
             image.HOME / image.ALERTS / "open-alerts.json", partial(fetch, ALERTMANAGER, "/api/v2/alerts")
         )
+        self._alert_relays = AlertRelays(partial(fetch, self._prometheus))
         self._stacks: programs.Stacks = {}
         self._digests: dict[str, str] = {}
 
     def follow(self) -> None:
-        """Apply changed files, and save the open alerts; ends the agent when a program has ended."""
+        """Apply changed files, and save and relay the alerts; ends the agent when a program has ended."""
         files = sorted((image.HOME / image.STACKS).glob("*.json"))
         seen = [(file.name, file.stat().st_mtime_ns, file.stat().st_size) for file in files]
         if seen != self._seen:
@@ -91,6 +93,7 @@ class Agent:
                 sys.exit(f"{name} has ended with code {program.returncode}")
         if self._programs:
             self._open_alerts.follow(self._stacks, datetime.now(UTC))
+            self._alert_relays.follow(self._stacks)
 
     def _apply(self, stacks: programs.Stacks) -> None:
         if self._network is Networking.GATEWAY:

@@ -96,6 +96,7 @@ run_watcher() {
         review_switchover
         review_files
         review_hosts
+        review_relayed_events
         resume_standby_jobs
         if [ -n "$has_modules" ]; then
             review_modules

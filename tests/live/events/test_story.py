@@ -4,6 +4,8 @@ import contextlib
 import json
 import socket
 import subprocess
+import time
+from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
@@ -13,13 +15,14 @@ from tests.live.docker_hosts import Machines, stack_on
 from tests.live.faults import roles
 from tests.live.harness import Result, Stack, build_image, run, throw_away_stack
 from tests.live.lost_writes import PROGRAM, TAG
-from tests.live.monitored import firing, missing_nodes
+from tests.live.monitored import firing, missing_nodes, query
 from tests.waiting import wait_until
 from topologies.errors import ExitCode, Unreachable
 from topologies.servers.node_connections import Link, endpoint
 
 pytestmark = [pytest.mark.full, pytest.mark.monitored]
 COMMON = {"monitoring": {}, "parameters": {"enable-debug-command": "yes"}, "memory": {"maxmemory": "32mb"}}
+SCHEDULE = {"schedule": "*/2 * * * *"}
 SECONDS = 120
 COLUMNS, ROWS = 80, 24
 MAXCLIENTS = 60
@@ -107,9 +110,31 @@ def screen_with(stack: Stack, story: list[str]) -> list[str]:
     return lines
 
 
+def check_a_colleague_sees_the_same(stack: Stack) -> None:
+    """That machine has neither monitoring nor the backup agent. A new fault raises an alert that no `up` has copied."""
+    elsewhere = {"DOCKER_HOST": ON_HOSTS["hosts"]["a"]["docker"], "XDG_STATE_HOME": str(stack.folder / "dave")}
+    with link_to_primary(stack) as link, contextlib.suppress(Unreachable):
+        crashed = link.node.name
+        link.ask("DEBUG", "ASSERT")
+
+    def seen_from(env: dict[str, str], until: str) -> set[str]:
+        shown = run([*PROGRAM, "events", "--stack", stack.name, "--until", until, "--json"], stack.env | env).ok()
+        return {f"{event['at']} {event['text']}" for event in json.loads(shown.output)["events"]}
+
+    def has_new_alert() -> bool:
+        return bool(query(f'ALERTS{{stack="{stack.name}",alertname="RedisNodeCrashed",node="{crashed}"}}'))
+
+    wait_until("the alert", lambda: "" if has_new_alert() else "none", SECONDS, 1)
+    until = datetime.fromtimestamp(time.time() + 1, UTC).isoformat(timespec="seconds")
+    wait_until("the same events", lambda: ", ".join(seen_from({}, until) ^ seen_from(elsewhere, until)), SECONDS, 5)
+    told = "\n".join(seen_from(elsewhere, until))
+    assert f"alert RedisNodeCrashed on {crashed} began" in told
+    assert "scheduled backup" in told
+
+
 def test_on_one_host_and_after_down(tmp_path: Path, pytestconfig: pytest.Config) -> None:
     build_image("monitoring")
-    spec = COMMON | {"topology": "sentinel", "replicas": 2, "backup": {"schedule": "*/2 * * * *"}}
+    spec = COMMON | {"topology": "sentinel", "replicas": 2, "backup": SCHEDULE}
     with throw_away_stack("story", spec, tmp_path, pytestconfig) as stack:
         story = live_through_a_night(stack)
         lines = screen_with(stack, [*story, "scheduled backup"])
@@ -123,11 +148,12 @@ def test_on_one_host_and_after_down(tmp_path: Path, pytestconfig: pytest.Config)
 
 def test_on_three_hosts_and_without_one(machines: Machines, tmp_path: Path, pytestconfig: pytest.Config) -> None:
     build_image("monitoring")
-    spec = ON_HOSTS | COMMON | {"cluster": {"node_timeout_seconds": 8}, "replicas": 1}
+    spec = ON_HOSTS | COMMON | {"cluster": {"node_timeout_seconds": 8}, "replicas": 1, "backup": SCHEDULE}
     with stack_on(machines, "story", tmp_path, pytestconfig, spec) as stack:
         stack.script("hosts", "join").ok()
         story = live_through_a_night(stack)
-        lines = screen_with(stack, story)
+        lines = screen_with(stack, [*story, "scheduled backup"])
+        check_a_colleague_sees_the_same(stack)
 
         machines.tell("lose", "3")
         try:

@@ -14,7 +14,7 @@ def prometheus(samples, asked):
         request = urlsplit(path)
         values = {name: found[0] for name, found in parse_qs(request.query).items()}
         if request.path.endswith("query_range"):
-            ends = range(int(float(values["start"])), NOW + 1, DAY_SECONDS)
+            ends = range(int(float(values["start"])), int(float(values["end"])) + 1, DAY_SECONDS)
             result = [{"values": [[end, "1"] for end in ends if any(end - DAY_SECONDS < at <= end for at in samples)]}]
         else:
             asked.append(end := float(values["time"]))

@@ -1,17 +1,18 @@
-"""What a node notes for `events` (events.sh, event_files.sh), run in real shells."""
+"""What a node notes for `events` (events.sh, event_files.sh, relayed_events.sh), run in real shells."""
 
 import subprocess
 import time
 
 import pytest
 
-from topologies.events.event import parse_records
+from topologies.events.event import Record, parse_records
+from topologies.events.relay import connection_name
 from topologies.paths import NODE_SCRIPTS
 
 PRELUDE = """
 scripts=$0 DATA=$PWD RUN=$PWD ADDRESS=10.0.0.1 SHARD_PEERS=10.0.0.2 TOPOLOGY=sentinel PORT=1
 RUNNING=running LAST_OFFSET=last-offset HISTORIES=histories PINNED=pinned MANIFEST=manifest
-. "$0/events.sh"
+. "$0/events.sh"; . "$0/relayed_events.sh"
 now_ms() { echo $(($(date +%s) * 1000)); }
 ask() { cat answer 2>/dev/null; }; sleep() { :; }; field() { echo former-history; }; run_job() { "$@"; }
 is_being_restored() { [ -e fenced ]; }
@@ -90,3 +91,30 @@ def test_a_restore_and_a_node_that_leaves_a_cluster_are_no_promotion(run, state)
 def test_only_a_log_rules_out_lost_writes(run, files, verdict, kind):
     (record,) = run(f"mkdir pinned; touch pinned/{files}; note_verdict id '{verdict}'", "writes")
     assert (record.kind, record.number("bytes")) == (kind, 70 if kind == "lacking" else None)
+
+
+RELAYED = [Record(5, "backup", "node-1", {"error": 'a b|c=d \\n "$(x)" \x1b[2J é user=monitor '}), Record(6, "backup", "node-1")]
+TAKE = 'me() { echo "$*" >> asked; cat clients; }; take_relayed_events; take_relayed_events'
+
+
+def offer(folder, user):
+    (folder / "answer").write_text("cmdstat_client|trackinginfo:calls=3,usec=5\r\n")
+    (folder / "clients").write_text(f"id=7 fd=9 name={connection_name('backups', RELAYED)} age=1 user={user} redir=-1\n")
+
+
+def test_relayed_records_arrive_unchanged_and_clients_are_listed_once(run, tmp_path):
+    offer(tmp_path, "backup")
+    assert run(TAKE, "backups") == RELAYED
+    assert (tmp_path / "asked").read_text().splitlines() == ["CLIENT LIST TYPE normal", "CLIENT KILL ID 7"]
+
+
+def test_an_application_cannot_relay_records(run, tmp_path):
+    offer(tmp_path, "app")
+    assert run(TAKE, "backups") == []
+
+
+def test_records_that_cannot_be_written_are_not_acknowledged(run, tmp_path):
+    offer(tmp_path, "backup")
+    (tmp_path / "events").write_text("no folder")
+    run(TAKE, "backups")
+    assert "KILL" not in (tmp_path / "asked").read_text()

@@ -14,9 +14,10 @@ from contextlib import nullcontext
 from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
+from threading import Thread
 
 from topologies.backup.agent import metrics
-from topologies.backup.agent.event_notes import note_step
+from topologies.backup.agent.event_notes import keep_relaying, note_step
 from topologies.backup.agent.tasks import AgentState, Step, Task
 from topologies.backup.job.creation import create_with_lock
 from topologies.backup.job.job_context import JobContext
@@ -55,6 +56,8 @@ def main() -> None:
         sys.exit(f"its settings are not valid: {' '.join(str(error).splitlines()[1:3]) or error}")
     _save(job, _load(job).after_restart(now()))
     metrics.serve(job)
+    if job.setup.inventory and job.setup.inventory.is_on_hosts:
+        Thread(target=keep_relaying, args=(job.home.folder, job.access()), daemon=True).start()
     with job_is_alive(job.home), archiver.archiving(job, _log) if job.settings.point_in_time else nullcontext():
         while _version() == version:
             ALIVE.touch()
