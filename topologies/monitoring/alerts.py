@@ -266,10 +266,11 @@ or max_over_time(redis_node_standby_lag_seconds{$own}[5s])
         applies=can_be_site,
     ),
     # A sentinel that is down or watches nothing has no series. Those of a standby watch nothing.
+    # The exporter's label `message` counts sentinels, so it would end the alert whenever one comes or goes.
     Alert(
         "RedisSentinelsWithoutQuorum",
         """\
-redis_sentinel_master_ckquorum_status{$own} == 0
+min without (message) (redis_sentinel_master_ckquorum_status{$own}) == 0
 or (
   group by (stack) (redis_node_role{$own, role="primary"}) and on (stack) up{$own, job="redis", kind="sentinel"} == 1
   unless on (stack) redis_sentinel_master_ckquorum_status{$own}
@@ -318,10 +319,10 @@ or on (stack, node) label_replace({UNCOUNTED_REFUSALS}
     # It must still be growing: the trend of the last minutes also rises after a single large import.
     Alert(
         "RedisMemoryFillsUp",
-        """\
-(redis_memory_max_bytes{$own} - redis_memory_used_bytes{$own}) / (deriv(redis_memory_used_bytes{$own}[5m]) > 0) < 3600
-and redis_memory_used_bytes{$own} / redis_memory_max_bytes{$own} > 0.7 < 0.9
-and deriv(redis_memory_used_bytes{$own}[1m]) > 0""",
+        f"""\
+(redis_memory_max_bytes{{$own}} - {COUNTED_MEMORY}) / (deriv({COUNTED_MEMORY}[5m:15s]) > 0) < 3600
+and {COUNTED_MEMORY} / redis_memory_max_bytes{{$own}} > 0.7 < 0.9
+and deriv({COUNTED_MEMORY}[1m:15s]) > 0""",
         "30", "warning", "the memory of $node of stack $stack will be full in {{$$value | humanizeDuration}}",
         "redis-topologies advise --stack $stack", evicts_nothing, during="restore|reshard|up",
     ),
@@ -363,12 +364,12 @@ or on (stack, node) (
 )""",
         "0", "warning", "$node of stack $stack has as many clients as it may have, and rejects new ones",
     ),
+    # A server keeps the last errors of an append-only file that has been turned off.
     Alert(
         "RedisPersistenceFails",
         """\
 redis_rdb_last_bgsave_status{$own} == 0
-or redis_aof_last_write_status{$own} == 0
-or redis_aof_last_bgrewrite_status{$own} == 0""",
+or (redis_aof_last_write_status{$own} == 0 or redis_aof_last_bgrewrite_status{$own} == 0) and redis_aof_enabled{$own} == 1""",
         "30", "critical", "$node of stack $stack cannot write its data to disk; a restart would lose it",
         "docker logs --tail 20 redis-$stack-$node",
     ),

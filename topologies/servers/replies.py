@@ -165,7 +165,8 @@ class ServerInfo:
 
     `data_memory_bytes` is the memory of the data alone: without replication backlog, buffers and the server itself.
     `highest_database` is the last one that holds keys. `is_full`: it has no memory left, and nothing to evict. `oom_errors`
-    counts the commands that it has refused for that reason since its start.
+    counts the commands that it has refused for that reason since its start. `uncounted_memory_bytes` are used, but do not count
+    against maxmemory: mostly the buffers of replicas that are behind.
     """
 
     engine: str
@@ -183,6 +184,7 @@ class ServerInfo:
     highest_database: int = 0
     is_full: bool = False
     oom_errors: int = 0
+    uncounted_memory_bytes: int = 0
 
 
 @dataclass(frozen=True)
@@ -261,6 +263,7 @@ def server_info(answer: str) -> ServerInfo:
     version = fields.get("valkey_version") or fields.get("redis_version")
     if version is None or "role" not in fields:
         raise UnexpectedReply(f"INFO names no version or role: {answer[:120]!r}")
+    has_log = fields.get("aof_enabled") == "1"  # A server keeps the last errors of a log that has been turned off.
     return ServerInfo(
         engine="valkey" if valkey else "redis",
         version=version,
@@ -272,9 +275,9 @@ def server_info(answer: str) -> ServerInfo:
         eviction=fields.get("maxmemory_policy", ""),
         persistence=Persistence(
             loading=fields.get("loading") == "1",
-            aof_enabled=fields.get("aof_enabled") == "1",
-            aof_last_rewrite_ok=fields.get("aof_last_bgrewrite_status", "ok") == "ok",
-            aof_last_write_ok=fields.get("aof_last_write_status", "ok") == "ok",
+            aof_enabled=has_log,
+            aof_last_rewrite_ok=not has_log or fields.get("aof_last_bgrewrite_status", "ok") == "ok",
+            aof_last_write_ok=not has_log or fields.get("aof_last_write_status", "ok") == "ok",
             last_save_ok=fields.get("rdb_last_bgsave_status", "ok") == "ok",
             rewrite_in_progress=fields.get("aof_rewrite_in_progress") == "1",
             save_in_progress=fields.get("rdb_bgsave_in_progress") == "1",
@@ -291,6 +294,7 @@ def server_info(answer: str) -> ServerInfo:
         highest_database=max(databases_with_keys(fields), default=0),
         is_full=_is_full(fields),
         oom_errors=oom_errors(fields),
+        uncounted_memory_bytes=int(fields.get("mem_not_counted_for_evict", "0")),
     )
 
 

@@ -143,6 +143,11 @@ UNSEEN = {  # full memory; no metrics from 100 to 300 s; then there is room
     UPTIME: "900+1x99 stale _x199 1200+1x299",
     f"redis_memory_used_bytes{{{PRIMARY}}}": f"{250 * MIB}x99 stale _x199 {100 * MIB}x299",
 }
+LOG_IS_OFF = {f"redis_aof_enabled{{{PRIMARY}}}": always(0)}
+NO_QUORUM = {
+    f'redis_sentinel_master_ckquorum_status{{{SENTINEL}, master_name="shop", message="2 usable"}}': "0x54 stale",
+    f'redis_sentinel_master_ckquorum_status{{{SENTINEL}, master_name="shop", message="1 usable"}}': "_x55 0x544",
+}
 NO_SLOTS = {f"redis_cluster_slots_assigned{{{PRIMARY}}}": always(16000)}
 
 CASES: tuple[tuple[str, Mapping[str, str], int, set[str]], ...] = (
@@ -199,6 +204,9 @@ CASES: tuple[tuple[str, Mapping[str, str], int, set[str]], ...] = (
     ("cluster", {f"redis_evicted_keys_total{{{PRIMARY}}}": "2x30 3x500"}, 60, {"RedisKeysEvicted"}),
     ("cluster", FILLING, 190, {"RedisMemoryFillsUp"}),
     ("cluster", FILLING, 290, set()),
+    ("cluster", FILLING | {f"redis_mem_not_counted_for_eviction_bytes{{{PRIMARY}}}": f"0+{MIB // 4}x600"}, 190, set()),
+    ("cluster", LOG_IS_OFF | {f"redis_aof_last_bgrewrite_status{{{PRIMARY}}}": always(0)}, 60, set()),
+    ("sentinel", NO_QUORUM, 70, {"RedisSentinelsWithoutQuorum"}),
     ("cluster", {'redis_disk_free_bytes{stack="shop"}': always(1100 * MIB)}, 60, {"RedisDiskAlmostFull"}),
     ("cluster", {'redis_backup_problems{stack="shop"}': always(1)}, 100, {"RedisBackupProblem"}),
     ("cluster", {'up{stack="shop", job="backups"}': always(0)}, 100, {"RedisBackupProblem"}),

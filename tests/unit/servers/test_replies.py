@@ -145,11 +145,16 @@ def test_info_without_a_version_is_refused() -> None:
 
 
 def test_a_failed_rewrite_is_told_from_a_failed_snapshot() -> None:
-    base = "redis_version:8.0.2\r\nrole:master\r\n"
+    base = "redis_version:8.0.2\r\nrole:master\r\naof_enabled:1\r\n"
     rewrite = server_info(base + "aof_last_bgrewrite_status:err\r\n").persistence
     snapshot = server_info(base + "rdb_last_bgsave_status:err\r\n").persistence
     assert (rewrite.aof_last_rewrite_ok, rewrite.last_save_ok, rewrite.is_ok) == (False, True, False)
     assert (snapshot.aof_last_rewrite_ok, snapshot.last_save_ok, snapshot.is_ok) == (True, False, False)
+
+
+def test_the_errors_of_an_append_only_file_that_is_off_are_no_problem() -> None:
+    info = "redis_version:8.0.2 role:master aof_enabled:0 aof_last_bgrewrite_status:err aof_last_write_status:err"
+    assert server_info(info.replace(" ", "\r\n")).persistence.is_ok
 
 
 def test_ranges_are_joined_counted_and_their_gaps_found() -> None:

@@ -130,7 +130,8 @@ def _warnings(facts: Facts, has_problems: bool) -> Iterator[str | Message]:
     for node in observation.answering:
         if (info := node.info) is None:
             continue
-        share = info.used_memory_bytes / info.maxmemory_bytes if info.maxmemory_bytes else 0
+        counted_bytes = info.used_memory_bytes - info.uncounted_memory_bytes
+        share = counted_bytes / info.maxmemory_bytes if info.maxmemory_bytes else 0
         if share >= NEARLY_FULL and info.eviction == "noeviction":
             yield f"{node.name} uses {share:.0%} of its maxmemory and evicts nothing: it refuses writes at 100 %"
         if info.version != inventory.engine.version and not info.version.startswith(inventory.engine.version + "."):
