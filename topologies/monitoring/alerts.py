@@ -214,8 +214,8 @@ and on (stack, node) (
         "0", "warning", "the primary of shard $shard of stack $stack failed, and $node has replaced it",
         applies=has_replicas, shown_for="5m", during="restore", unseen="",
     ),
-    # The node's start script sends the commands that this alert, RedisKeptFiles and RedisDataFilesMissing count
-    # (topologies/node/kept_files.sh).
+    # The node's start script sends the commands that this alert, RedisKeptFiles, RedisDataFilesMissing and
+    # RedisRestoreUnfinished count (topologies/node/kept_files.sh).
     Alert(
         "RedisNodeCrashed",
         """\
@@ -376,6 +376,10 @@ or (redis_aof_last_write_status{$own} == 0 or redis_aof_last_bgrewrite_status{$o
     Alert(
         "RedisDataFilesMissing", 'increase(redis_commands_total{$own, cmd="client|help"}[45s]) > 0', "60", "critical",
         "the data files of $node of stack $stack are gone; a restart would lose its data", during="restore",
+    ),
+    Alert(
+        "RedisRestoreUnfinished", 'increase(redis_commands_total{$own, cmd="acl|help"}[45s]) > 0', "60", "critical",
+        "$node of stack $stack is closed to applications, because a restore has not ended", during="restore|up",
     ),
     # A full disk may have ended the nodes, whose memory is then unknown.
     Alert(

@@ -54,6 +54,7 @@ ALERTS_OF: Mapping[ProblemKind, tuple[str, ...]] = {
     ProblemKind.CRASH_LOOP: ("RedisRestartLoop",),
     ProblemKind.SYNC_LOOP: ("RedisFullSyncLoop",),
     ProblemKind.SEARCH: ("RedisNodeDown",),
+    ProblemKind.CLOSED: ("RedisRestoreUnfinished",),
     ProblemKind.KEPT_FILES: ("RedisKeptFiles",),
     ProblemKind.ENDPOINT: ("RedisEndpointDown",),
     ProblemKind.SERVER_DRIFT: ("RedisNotAsDeclared",),
@@ -63,7 +64,6 @@ ALERTS_OF: Mapping[ProblemKind, tuple[str, ...]] = {
 
 WITHOUT_ALERT = frozenset(
     {
-        ProblemKind.CLOSED,
         ProblemKind.INTERRUPTED_RESHARD,
         ProblemKind.CONTAINER_DRIFT,
         ProblemKind.ABANDONED_DRILL,

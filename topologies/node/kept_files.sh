@@ -97,8 +97,8 @@ prune_kept_files() {
 }
 
 # Monitoring reads only INFO. So a node signals to it with commands that nobody else has a use for, which INFO counts
-# (topologies/monitoring/alerts.py): one once after a crash, the others at each review while data files are gone, and while kept files
-# wait for a person.
+# (topologies/monitoring/alerts.py): one once after a crash, the others at each review while data files are gone, while the node
+# is closed for a restore, and while kept files wait for a person.
 signal_to_monitoring() {
     local folder
     if [ -e "$CRASHED" ] && me LATENCY HELP | grep -q '^LATENCY'; then
@@ -106,6 +106,9 @@ signal_to_monitoring() {
     fi
     if lacks_data_files; then
         ask monitor 127.0.0.1 "$PORT" CLIENT HELP >/dev/null
+    fi
+    if [ -e "$DATA/fenced" ] && ! grep -qs migration-from- "$DATA/fenced"; then # A migration stays closed until its cut-over.
+        me ACL HELP >/dev/null
     fi
     for folder in "$KEPT"/*; do
         if [ -d "$folder" ] && ! is_decided "$folder"; then

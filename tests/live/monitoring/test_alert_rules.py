@@ -248,6 +248,8 @@ CASES: tuple[tuple[str, Mapping[str, str], int, set[str]], ...] = (
     ),
     ("cluster", FULL | {f"redis_mem_not_counted_for_eviction_bytes{{{PRIMARY}}}": always(150 * MIB)}, 60, set()),
     ("cluster", commands("client", "0+0.1x599"), 120, {"RedisDataFilesMissing"}),
+    ("cluster", commands("acl", "0+0.1x599"), 120, {"RedisRestoreUnfinished"}),
+    ("cluster", commands("acl", "0+0.1x599") | operation("restore", always(1)), 120, set()),
     ("cluster", commands("client", "0x59 1x540"), 130, set()),
     ("cluster", {f"redis_aof_enabled{{{PRIMARY}}}": always(0)}, 200, {"RedisNotAsDeclared"}),
     ("sentinel", {f"redis_sentinel_master_ckquorum_status{{{SENTINEL}}}": "1x9 stale"}, 70, {"RedisSentinelsWithoutQuorum"}),

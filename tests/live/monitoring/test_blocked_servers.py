@@ -17,8 +17,10 @@ from tests.live.harness import Result, Stack, build_image, engine, throw_away_st
 from tests.live.monitored import SCRAPE_SECONDS, SMALL, firing, missing_nodes, query, show_old_certificate
 from tests.live.receivers import WebServer, bridge_address, serving
 from tests.waiting import wait_until
+from topologies.docker.containers.node_containers import Containers
 from topologies.errors import ExitCode, ToolkitError
 from topologies.monitoring import image
+from topologies.operations.converge.closed_nodes import close_nodes
 from topologies.remedies import Remedy
 from topologies.servers.node_connections import Link, endpoint
 
@@ -169,6 +171,17 @@ def test_a_changed_password_is_reported_and_up_sets_it_back(stack: Stack, link: 
     stack.script("status").failed(ExitCode.MISSED).says("monitor")
     stack.up().ok()
     wait_until("all metrics", lambda: missing_nodes(stack), 2 * SCRAPE_SECONDS, 1)
+
+
+@pytest.mark.release
+@pytest.mark.usefixtures("link")
+def test_an_unfinished_restore_is_reported_until_it_is_abandoned(stack: Stack, receiver: WebServer) -> None:
+    access = stack.access()
+    close_nodes(access, Containers(access.inventory), access.inventory.data_nodes, "20260101T000000.000Z")  # its first step
+    await_alerts(receiver, "RedisRestoreUnfinished")
+    stack.script("status").failed(ExitCode.MISSED).says("closed to applications")
+    stack.script("restore", "--abandon").ok()
+    wait_until("the end of the alert", lambda: ", ".join(firing(stack.name)), ALERT_SECONDS, 1)
 
 
 @pytest.mark.release

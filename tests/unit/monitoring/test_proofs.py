@@ -22,6 +22,7 @@ PROOFS = {
     "test_a_leak_of_connections_hides_no_alert": "ConnectionsAlmostFull",
     "test_an_endless_script_is_reported_and_the_advice_ends_it": "ScriptBlocks",
     "test_a_changed_password_is_reported_and_up_sets_it_back": "MonitoringLockedOut",
+    "test_an_unfinished_restore_is_reported_until_it_is_abandoned": "RestoreUnfinished",
     "test_a_primary_that_loads_for_long_is_reported": "PrimaryLoading",
     "test_an_expired_certificate_hides_no_alert": "CertificateExpired",
     "test_a_certificate_that_expires_soon_is_reported": "CertificateExpires",
