@@ -8,7 +8,10 @@ import pytest
 from tests.live.endpoint.plain_clients import client_of, node_of
 from tests.live.sandboxes import running_stack
 from tests.waiting import wait_until
-from topologies.errors import ExitCode
+from topologies.drills.steady_state import require_steady
+from topologies.errors import CheckFailed, ExitCode
+from topologies.operations.converge import wait_until_settled
+from topologies.operations.converge.replacement_gate import await_turn
 from topologies.servers.node_connections import node_client
 
 SPEC = {
@@ -19,8 +22,16 @@ SPEC = {
 }
 
 
+def check_that_drills_and_gates_wait(access, behind, monkeypatch):
+    with pytest.raises(CheckFailed, match=f"{behind.name} is more than 3 s behind"):
+        require_steady(access)
+    monkeypatch.setattr(wait_until_settled, "PATIENCE_SECONDS", 1)
+    with pytest.raises(CheckFailed, match=f"{behind.name} is lagging"):
+        await_turn(access, access.inventory.data_nodes[0].name, print)
+
+
 @pytest.mark.release
-def test_status_and_the_endpoint_know_a_replica_that_is_behind(tmp_path, pytestconfig):
+def test_status_and_the_endpoint_know_a_replica_that_is_behind(tmp_path, pytestconfig, monkeypatch):
     with running_stack("lag", SPEC, tmp_path, pytestconfig) as stack:
         access = stack.access()
         primary, current, behind = access.inventory.data_nodes
@@ -42,6 +53,7 @@ def test_status_and_the_endpoint_know_a_replica_that_is_behind(tmp_path, pytestc
             assert [(problem["kind"], problem["nodes"]) for problem in status["problems"]] == [("lagging", [behind.name])]
             assert [node["health"] for node in status["nodes"]] == ["ok", "ok", "lagging"]
             await_readers(current.name)
+            check_that_drills_and_gates_wait(access, behind, monkeypatch)
 
             replica.execute_command("CLIENT", "UNPAUSE")
             stack.script("status").ok().says("2 replicas in sync")
