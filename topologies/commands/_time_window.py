@@ -58,7 +58,8 @@ def _moment(option: str, text: str, now: float, follows: float | None = None) ->
 
 def _clock_time(clock: time, now: float, follows: float | None) -> float:
     day = datetime.fromtimestamp(now if follows is None else follows).astimezone().date()
-    moments = [datetime.combine(day + timedelta(days=days), clock).timestamp() for days in (-1, 0, 1)]
+    clocks = (clock, clock.replace(fold=1))  # When summer time ends, a clock shows one hour twice.
+    moments = [datetime.combine(day + timedelta(days=days), shown).timestamp() for days in (-1, 0, 1) for shown in clocks]
     if follows is None:
         return max(moment for moment in moments if moment <= now)
     return min(moment for moment in moments if moment >= follows)

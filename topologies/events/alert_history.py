@@ -93,9 +93,10 @@ def as_report(episodes: Sequence[Episode], now: float) -> Record:
 def firing_by_report(records: Sequence[Record], now: float) -> list[Episode] | None:
     """The alerts that fire by the last report of monitoring; None if it has stopped reporting. Pure."""
     reports = [record for record in records if record.kind == "alerts" and record.fields.get("is_report")]
-    last = max(reports, key=lambda record: record.at, default=None)
-    if last is None or now - last.at > REPORT_SECONDS + LATE_REPORT_SECONDS:
+    recent = [report for report in reports if abs(now - report.at) <= REPORT_SECONDS + LATE_REPORT_SECONDS]
+    if not recent:
         return None
+    last = max(recent, key=lambda report: report.at)
     return [replace(episode, last_seen=max(now, episode.last_seen)) for episode in saved_episodes([last]) if not episode.ended]
 
 

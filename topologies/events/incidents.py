@@ -22,13 +22,13 @@ log = logging.getLogger(__name__)
 
 def recent_incidents(inventory: Inventory, answering: Collection[str]) -> list[Event]:
     """The records are read only if one of the `answering` nodes has marked an incident, and only on their hosts."""
-    since = time.time() - RECENT_SECONDS
+    now = time.time()
     engines = StackEngines(inventory, DOCKER_SECONDS)
     nodes = [node for node in inventory.nodes if node.name in answering]
 
     def has_incident(node: NodeEntry) -> bool:
         try:
-            return last_incident(engines.of(node), node.container) >= since
+            return _is_recent(last_incident(engines.of(node), node.container), now)
         except DOCKER_ERRORS as error:
             log.info("whether %s has crashed lately is unknown: %s", node.name, error)
             return False
@@ -39,7 +39,12 @@ def recent_incidents(inventory: Inventory, answering: Collection[str]) -> list[E
     hosts = {node.docker_host: inventory.engine_address(node.docker_host) for node in nodes}
     found = read_node_records(Location(inventory.stack, inventory.owner, hosts))
     events = node_events(found.records, inventory)
-    return [event for event in events if event.kind in (Kind.CRASH, Kind.FAILOVER) and event.at >= since]
+    return [event for event in events if event.kind in (Kind.CRASH, Kind.FAILOVER) and _is_recent(event.at, now)]
+
+
+def _is_recent(at: float, now: float) -> bool:
+    """A host's clock may be a little ahead. What it has noted while it was years ahead must not be recent for years."""
+    return abs(now - at) <= RECENT_SECONDS
 
 
 def describe_incidents(incidents: Sequence[Event], command: str) -> tuple[str, ...]:

@@ -1,12 +1,14 @@
 """What monitoring and the backup agent hand to the nodes is enough for a reader on another machine."""
 
+from types import SimpleNamespace
+
 import pytest
 
 from tests.unit.events.test_alert_history import NOW, prometheus
 from tests.unit.observations import inventory_of
 from topologies.backup.agent import event_notes
 from topologies.errors import Unreachable
-from topologies.events.alert_history import REPORT_SECONDS, Episode, firing_by_report, joined, saved_episodes
+from topologies.events.alert_history import REPORT_SECONDS, Episode, as_report, firing_by_report, joined, saved_episodes
 from topologies.events.command_events import backup_events
 from topologies.monitoring import alert_relay
 
@@ -71,3 +73,12 @@ def test_each_result_of_a_backup_is_relayed_once_and_shown_once(nodes, tmp_path)
     event_notes.relay_new_records(tmp_path, None)
     assert [record.text("id") for record in nodes.records] == ["first"]
     assert [event.text for event in backup_events(nodes.records * 3)] == ["scheduled backup first ok"]
+
+
+def test_a_clock_that_was_years_ahead_holds_nothing_back(nodes, tmp_path, monkeypatch):
+    for backup, now in (("early", 100 * NOW), ("late", NOW)):
+        monkeypatch.setattr(event_notes, "time", SimpleNamespace(time=lambda now=now: now))
+        event_notes.note_step(tmp_path, "create", backup)
+        event_notes.relay_new_records(tmp_path, None)
+    assert [record.text("id") for record in nodes.records] == ["early", "late"]
+    assert firing_by_report([as_report([], 100 * NOW)], NOW) is None

@@ -54,9 +54,12 @@ def keep_relaying(home: Path, access: Access) -> None:
 
 def relay_new_records(home: Path, access: Access) -> None:
     """Raises a ToolkitError or OSError."""
-    relayed_until = max((record.at for record in _records_in(home / RELAYED)), default=0.0)
-    records = [*_records_in(home / FILE.with_suffix(".1")), *_records_in(home / FILE)]
-    new = [record for record in records if record.at > relayed_until]
+    relayed = _records_in(home / RELAYED)
+    new: list[Record] = []
+    for record in (*_records_in(home / FILE.with_suffix(".1")), *_records_in(home / FILE)):
+        new.append(record)
+        if record in relayed:  # Its place counts, and not its time, because the clock may have been set back.
+            new.clear()
     for first in range(0, len(new), MOST_RELAYED):
         batch = new[first : first + MOST_RELAYED]
         relay(access, "backup", "backups", batch)
