@@ -125,6 +125,10 @@ ORPHANED_REPLICA = 'redis_node_role{$own, role="replica"} and on (stack, shard) 
 
 CRASH_NOTICES = 'redis_commands_total{$own, cmd="config|help"}'
 """How often a node has replaced a crashed primary at once (topologies/node/crash.sh). The series begins with the first time."""
+NEW_CRASH_NOTICES = f"""\
+changes({CRASH_NOTICES}[1m]) > 0
+or {CRASH_NOTICES} and on (stack, node)
+  count_over_time({CRASH_NOTICES}[1m]) < ignoring (cmd) count_over_time(redis_uptime_in_seconds{{$own}}[1m])"""
 
 RESTARTS = """\
 count_over_time((
@@ -200,16 +204,14 @@ unless on (stack, shard) redis_node_role{$own, role="primary"}""",
     # So does the immediate failover after a crash, which is therefore announced.
     Alert(
         "RedisFailover",
-        f"""\
-redis_node_role{{$own, role="primary"}}
-and on (stack, node) max_over_time(redis_node_role{{$own, role="replica"}}[1m])
+        """\
+redis_node_role{$own, role="primary"}
+and on (stack, node) max_over_time(redis_node_role{$own, role="replica"}[1m])
 and on (stack, node) (
-  sum_over_time(redis_node_without_primary{{$own}}[${{recent}}s]) > $planned
-  or redis_node_role{{$own}}
-    and on (stack, shard) sum_over_time(redis_shard_with_two_primaries{{$own}}[${{recent_overlap}}s]) > $overlap
-  or changes({CRASH_NOTICES}[1m]) > 0
-  or {CRASH_NOTICES} and on (stack, node)
-    count_over_time({CRASH_NOTICES}[1m]) < ignoring (cmd) count_over_time(redis_uptime_in_seconds{{$own}}[1m])
+  sum_over_time(redis_node_without_primary{$own}[${recent}s]) > $planned
+  or redis_node_replaced_crashed_primary{$own}
+  or redis_node_role{$own}
+    and on (stack, shard) sum_over_time(redis_shard_with_two_primaries{$own}[${recent_overlap}s]) > $overlap
 )""",
         "0", "warning", "the primary of shard $shard of stack $stack failed, and $node has replaced it",
         applies=has_replicas, shown_for="5m", during="restore", unseen="",
@@ -500,6 +502,7 @@ def rules(inventory: Inventory, with_agent: bool = True) -> dict[str, Any]:
     gap = {"record": "redis_shard_without_primary", "expr": _filled(WITHOUT_PRIMARY, known)}
     orphan = {"record": "redis_node_without_primary", "expr": _filled(ORPHANED_REPLICA, known)}
     overlap = {"record": "redis_shard_with_two_primaries", "expr": _filled(TWO_PRIMARIES, known)}
+    notices = {"record": "redis_node_replaced_crashed_primary", "expr": _filled(NEW_CRASH_NOTICES, known)}
     chosen = [alert for alert in ALERTS if alert.applies(spec) and (with_agent or not alert.needs_agent)]
     urgent = [_rule(alert, known, with_agent) for alert in chosen if alert.is_urgent]
     others = [_rule(alert, known, with_agent) for alert in chosen if not alert.is_urgent]
@@ -508,7 +511,7 @@ def rules(inventory: Inventory, with_agent: bool = True) -> dict[str, Any]:
     return {
         "groups": [
             {"name": f"{inventory.stack}-roles", "interval": "1s", "rules": [gap, orphan, overlap, *urgent]},
-            {"name": inventory.stack, "interval": "15s", "rules": others},
+            {"name": inventory.stack, "interval": "15s", "rules": [notices, *others]},
         ]
     }
 

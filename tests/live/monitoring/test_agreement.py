@@ -23,6 +23,7 @@ ALERT_SECONDS = 200
 ONLY_IN_TROUBLE = {
     "redis_errors_total", "redis_node_obstacle", "redis_node_started_after_crash", "redis_operation", "redis_stack_problem",
     "redis_shard_without_primary", "redis_node_without_primary", "redis_shard_with_two_primaries",
+    "redis_node_replaced_crashed_primary",
 }  # fmt: skip
 OF_OTHER_STACKS = {"redis_cluster_connections", "redis_node_standby_lag_seconds"}
 
