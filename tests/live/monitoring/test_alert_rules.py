@@ -304,10 +304,17 @@ def test_rules_are_valid() -> None:
     promtool(files, "promtool check rules --lint-fatal *.yml")
 
 
+def interval_of(changes: Mapping[str, str]) -> str:
+    """promtool evaluates all groups at one interval. Only changes of roles are judged every second, and that is slow."""
+    return "1s" if any(name.startswith("redis_node_role") for name in changes) else "5s"
+
+
+@pytest.mark.parametrize("interval", ["1s", "5s"])
 @pytest.mark.parametrize("topology", ["sentinel", "cluster"])
-def test_each_alert_fires_in_its_case_only(topology: str) -> None:
-    tests = [case(changes, at, expected) for kind, changes, at, expected in CASES if kind == topology]
-    plan = {"rule_files": ["rules.yml"], "evaluation_interval": "1s", "tests": tests}
+def test_each_alert_fires_in_its_case_only(topology: str, interval: str) -> None:
+    chosen = [found for kind, *found in CASES if kind == topology]
+    tests = [case(changes, at, expected) for changes, at, expected in chosen if interval_of(changes) == interval]
+    plan = {"rule_files": ["rules.yml"], "evaluation_interval": interval, "tests": tests}
     hosts = HOSTS if topology == "sentinel" else {}
     endpoint = {} if topology == "sentinel" else None
     inventory = inventory_of(topology, backup={"schedule": "0 3 * * *"}, tls="required", hosts=hosts, endpoint=endpoint)
