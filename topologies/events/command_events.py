@@ -4,7 +4,8 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 from topologies.errors import ExitCode
-from topologies.events.event import Event, Kind, Record
+from topologies.events.event import Event, Kind
+from topologies.util.event_record import Record
 
 _JUDGED = ("backup create", "backup verify", "backup rehearse", "restore", "drill run")
 """Commands whose exit code is a result."""

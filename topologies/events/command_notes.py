@@ -19,7 +19,6 @@ from threading import Thread
 from typing import Any
 
 from topologies.docker.engine.docker_client import docker_client
-from topologies.events.event import Record
 from topologies.events.event_files import FoundNode, append, find_nodes
 from topologies.events.location import Location
 from topologies.events.node_records import DOCKER_ERRORS, DOCKER_SECONDS
@@ -27,6 +26,7 @@ from topologies.events.preserve import preserve_causes, unsaved_alerts
 from topologies.spec.changed_fields import changed_fields
 from topologies.spec.fields.stack import Spec
 from topologies.stack.inventory import Inventory
+from topologies.util.event_record import Record
 from topologies.util.real_time import monotonic
 from topologies.util.secret_text import masked
 from topologies.util.user_name import user_name

@@ -7,7 +7,7 @@ import re
 from collections.abc import Sequence
 from typing import Any
 
-from topologies.events.event import Record
+from topologies.util.event_record import Record
 
 REPORT_SECONDS = 30
 """How long before its end a server may have begun the report; it tests its memory in between."""

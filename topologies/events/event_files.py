@@ -19,12 +19,12 @@ from topologies.docker.containers import owned_objects
 from topologies.docker.containers.container import ContainerDescription, Mount, start_container, temporary_container
 from topologies.docker.volumes.volume_files import FOLDER, READS, VOLUME_READER
 from topologies.errors import CheckFailed, Unreachable
-from topologies.events.event import Record, parse_records
 from topologies.events.location import Location
 from topologies.paths import NODE_SCRIPTS
 from topologies.plan.config_files import DATA
 from topologies.plan.nodes import LABEL_PREFIX, TEMPORARY_REPLICA
 from topologies.stack.inventory import Engine
+from topologies.util.event_record import Record, parse_records
 
 EVENTS = "events"
 """The folder on a volume."""

@@ -4,9 +4,10 @@ import math
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from topologies.events.event import Event, Kind, Record
+from topologies.events.event import Event, Kind
 from topologies.stack.inventory import Inventory
 from topologies.util.byte_sizes import format_bytes
+from topologies.util.event_record import Record
 
 SAME_CHANGE_SECONDS = 10
 """Two nodes note one change of primary within this time, by the clocks of their two hosts."""

@@ -12,10 +12,10 @@ from docker.errors import DockerException
 from topologies.docker.engine.docker_client import docker_client
 from topologies.errors import ToolkitError
 from topologies.events.crash_reports import find_causes
-from topologies.events.event import Record
 from topologies.events.event_files import FoundNode, find_nodes, read_node
 from topologies.events.location import Location
 from topologies.spec.host_names import LOCAL_HOST
+from topologies.util.event_record import Record
 
 DOCKER_SECONDS = 10
 AT_ONCE = 8

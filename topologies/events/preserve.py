@@ -4,12 +4,12 @@ import time
 from contextlib import closing
 
 from topologies.docker.engine.docker_client import docker_client
-from topologies.events.alert_history import as_record, read_episodes, saved_episodes
 from topologies.events.crash_reports import find_causes
-from topologies.events.event import Record
 from topologies.events.event_files import append, find_nodes, last_incident, read_node
 from topologies.events.location import Location
 from topologies.events.node_records import DOCKER_SECONDS, read_node_records
+from topologies.monitoring.alert_history import as_record, read_episodes, saved_episodes
+from topologies.util.event_record import Record
 lazy from topologies.monitoring.notifications import Notifications
 
 

@@ -10,16 +10,18 @@ from topologies.backup.docker_objects import home_volume
 from topologies.docker.engine.docker_client import docker_client
 from topologies.docker.volumes.node_volumes import has_volume
 from topologies.errors import ToolkitError, Unreachable
-from topologies.events.alert_history import Episode, alert_events, firing_by_report, joined, read_episodes, saved_episodes
+from topologies.events.alert_events import alert_events
 from topologies.events.command_events import backup_events, command_events
-from topologies.events.event import Event, Kind, Record
+from topologies.events.event import Event, Kind
 from topologies.events.event_files import read_volume
 from topologies.events.location import Location
 from topologies.events.node_events import node_events
 from topologies.events.node_records import DOCKER_ERRORS, DOCKER_SECONDS, NodeRecords, read_node_records
 from topologies.events.slow_logs import SlowLogs, read_slow_logs
+from topologies.monitoring.alert_history import Episode, firing_by_report, joined, read_episodes, saved_episodes
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.inventory import Access
+from topologies.util.event_record import Record
 lazy from topologies.monitoring.notifications import Notifications
 
 

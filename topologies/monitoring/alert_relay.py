@@ -7,11 +7,11 @@ from threading import Thread
 from typing import Any
 
 from topologies.errors import ToolkitError
-from topologies.events.alert_history import EVALUATION_SECONDS, REPORT_SECONDS, Ask, Episode, as_report, read_episodes
-from topologies.events.relay import relay
+from topologies.monitoring.alert_history import EVALUATION_SECONDS, REPORT_SECONDS, Ask, Episode, as_report, read_episodes
 from topologies.monitoring.image import ELSEWHERE
 from topologies.monitoring.programs import Stacks
 from topologies.monitoring.targets import USER
+from topologies.servers.event_relay import relay
 from topologies.stack.inventory import Access, Credentials, Inventory
 
 log = logging.getLogger(__name__)

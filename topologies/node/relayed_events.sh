@@ -1,5 +1,5 @@
 # On several hosts, the backup agent and monitoring reach a node only at its port. They name a connection
-# "events:SUBJECT:RECORD|RECORD…", and the node closes it when it has appended the records (topologies/events/relay.py).
+# "events:SUBJECT:RECORD|RECORD…", and the node closes it when it has appended the records (topologies/servers/event_relay.py).
 RELAY_SECONDS=30
 RELAY_CALLS=$RUN/relay-calls # how often senders had called when the clients were last listed
 

@@ -14,12 +14,14 @@ from topologies.commands._time_window import local_time, parse_window
 from topologies.commands.main import load
 from topologies.errors import UsageError
 from topologies.events import command_notes
-from topologies.events.alert_history import Episode, alert_events
+from topologies.events.alert_events import alert_events
 from topologies.events.command_events import backup_events
-from topologies.events.event import Event, Kind, Record
+from topologies.events.event import Event, Kind
 from topologies.events.slow_logs import slow_events
 from topologies.events.timeline import Timeline
+from topologies.monitoring.alert_history import Episode
 from topologies.stack import lock
+from topologies.util.event_record import Record
 
 NOW = datetime.fromisoformat("2026-10-25T08:00:00+01:00").timestamp()
 """Six hours after the end of summer time."""

@@ -3,8 +3,8 @@
 import json
 from urllib.parse import parse_qs, urlsplit
 
-from topologies.events.alert_history import DAY_SECONDS, Episode, as_record, joined, read_episodes, saved_episodes
-from topologies.events.event import parse_records
+from topologies.monitoring.alert_history import DAY_SECONDS, Episode, as_record, joined, read_episodes, saved_episodes
+from topologies.util.event_record import parse_records
 
 NOW = 100 * DAY_SECONDS
 

@@ -11,10 +11,10 @@ from topologies.events import command_notes
 from topologies.events.command_events import command_events
 from topologies.events.command_names import command_name, may_change
 from topologies.events.command_notes import CommandNote, describe_changes, git_commit
-from topologies.events.event import parse_records
 from topologies.events.event_files import FoundNode
 from topologies.events.location import Location
 from topologies.spec.fields.stack import Spec
+from topologies.util.event_record import parse_records
 
 
 def spec(**fields):

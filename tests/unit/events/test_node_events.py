@@ -4,10 +4,11 @@ import pytest
 
 from tests.unit.observations import inventory_of
 from topologies.events.crash_reports import cause_in
-from topologies.events.event import Kind, Record, parse_records
+from topologies.events.event import Kind
 from topologies.events.incidents import describe_incidents
 from topologies.events.node_events import node_events
 from topologies.events.timeline import erased_slow_logs
+from topologies.util.event_record import Record, parse_records
 
 INVENTORY = inventory_of("sentinel", replicas=2)
 OLD = INVENTORY.data_nodes[0].address

@@ -8,9 +8,9 @@ from tests.unit.events.test_alert_history import NOW, prometheus
 from tests.unit.observations import inventory_of
 from topologies.backup.agent import event_notes
 from topologies.errors import Unreachable
-from topologies.events.alert_history import REPORT_SECONDS, Episode, as_report, firing_by_report, joined, saved_episodes
 from topologies.events.command_events import backup_events
 from topologies.monitoring import alert_relay
+from topologies.monitoring.alert_history import REPORT_SECONDS, Episode, as_report, firing_by_report, joined, saved_episodes
 
 REGISTRATION = {"password": "x", "inventory": inventory_of("cluster").model_dump(mode="json")}
 

@@ -5,9 +5,9 @@ import time
 
 import pytest
 
-from topologies.events.event import Record, parse_records
-from topologies.events.relay import connection_name
 from topologies.paths import NODE_SCRIPTS
+from topologies.servers.event_relay import connection_name
+from topologies.util.event_record import Record, parse_records
 
 PRELUDE = """
 scripts=$0 DATA=$PWD RUN=$PWD ADDRESS=10.0.0.1 SHARD_PEERS=10.0.0.2 TOPOLOGY=sentinel PORT=1

@@ -6,9 +6,9 @@ import time
 from pathlib import Path
 
 from topologies.errors import ToolkitError
-from topologies.events.event import Record, parse_records
-from topologies.events.relay import relay
+from topologies.servers.event_relay import relay
 from topologies.stack.inventory import Access
+from topologies.util.event_record import Record, parse_records
 from topologies.util.secret_text import masked
 
 FILE = Path("events", "backups")

@@ -11,11 +11,11 @@ from threading import Event, Thread
 from typing import Literal
 
 from topologies.errors import ToolkitError, Unreachable
-from topologies.events.event import Record
 from topologies.servers.node_connections import Link
 from topologies.servers.replies import info_fields, text
 from topologies.servers.server_connection import Dropped
 from topologies.stack.inventory import Access, NodeEntry
+from topologies.util.event_record import Record
 from topologies.util.waiting import Deadline
 
 TAKE_SECONDS = 75
@@ -69,7 +69,7 @@ def _hand_to_node(access: Access, node: NodeEntry, user: str, name: str) -> None
         with suppress(Dropped):
             while deadline.pause():
                 link.ask("CLIENT", "TRACKINGINFO")  # INFO counts it, and only then the node lists its clients
-            raise Unreachable(deadline.timeout_message())
+            raise Unreachable(deadline.timeout_message)
         if _run_id(link) != run_id:
             raise Unreachable("it has restarted")
 

@@ -2,12 +2,12 @@
 
 import json
 import math
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
 from typing import Any
 from urllib.parse import urlencode
 
-from topologies.events.event import Event, Kind, Record
+from topologies.util.event_record import Record
 
 DAY_SECONDS = 86400
 KEPT_SECONDS = 31 * DAY_SECONDS
@@ -98,14 +98,3 @@ def firing_by_report(records: Sequence[Record], now: float) -> list[Episode] | N
         return None
     last = max(recent, key=lambda report: report.at)
     return [replace(episode, last_seen=max(now, episode.last_seen)) for episode in saved_episodes([last]) if not episode.ended]
-
-
-def alert_events(episodes: Iterable[Episode]) -> Iterator[Event]:
-    for episode in episodes:
-        name = f"alert {episode.alert} on {episode.subject}" if episode.subject else f"alert {episode.alert}"
-        nodes = (episode.subject,) if episode.subject and " " not in episode.subject else ()
-        seconds = round(episode.last_seen - episode.began) + 1 if episode.ended else None
-        details = {"alert": episode.alert, "subject": episode.subject or None, "seconds": seconds}
-        yield Event(episode.began, Kind.ALERT, f"{name} began", nodes, details)
-        if episode.ended:
-            yield Event(episode.last_seen + 1, Kind.ALERT_END, f"{name} ended", nodes, details)
