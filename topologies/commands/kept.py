@@ -19,7 +19,8 @@ lazy from topologies.data.forgotten_files import ForgottenFiles, list_forgotten_
 lazy from topologies.data.kept_folders import Conflicts, delete_folder, mark_conflicts, mark_merged, record_conflicts
 lazy from topologies.data.kept_merge import Decision, Findings, merge_folder
 lazy from topologies.docker.state.state_guard import current_access
-lazy from topologies.docker.volumes.kept_files import KeptFiles, KeptListing, keep_stack_state, list_kept_files, take_kept_state
+lazy from topologies.docker.volumes.kept_files import KeptFiles, KeptListing, list_kept_files
+lazy from topologies.health.diagnosing.kept_advice import keep_stack_state, take_kept_state
 lazy from topologies.health.diagnosing.preconditions import merge_refusal, require_primaries
 lazy from topologies.health.observing.observation import observe_stack
 lazy from topologies.operations.saving import save_copied_keys

@@ -1,7 +1,7 @@
 """Lists the folders in which nodes have kept the data files that a full sync has replaced."""
 
 import re
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import PurePosixPath
@@ -9,7 +9,6 @@ from typing import Literal, cast, get_args
 
 from topologies.docker.containers.node_containers import DATA, Containers
 from topologies.errors import ToolkitError
-from topologies.remedies import Advice, Remedy
 from topologies.stack.inventory import Inventory, NodeEntry
 from topologies.util.byte_sizes import format_bytes
 from topologies.util.waiting import wait_until
@@ -78,15 +77,6 @@ class KeptFiles:
             "merged": "were merged into the stack",
             "conflicts": "hold lost writes that conflict with the stack's data",
         }[self.verdict] + ("" if self.has_data else "; they were deleted, because the disk was nearly full")
-
-
-def keep_stack_state(stack: str, names: Sequence[str]) -> Advice:
-    return Remedy.DISCARD_KEPT(stack, *names, when="to keep what the stack has")
-
-
-def take_kept_state(stack: str, name: str) -> Advice:
-    options = ("--overwrite", "--accept-loss")
-    return Remedy.MERGE_KEPT(stack, name, *options, when="to take the kept state", gives_up="the stack's values")
 
 
 @dataclass(frozen=True)

@@ -6,11 +6,11 @@ A finder gets the facts, and the problems that no earlier cause explains. It yie
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from topologies.docker.volumes.kept_files import keep_stack_state, take_kept_state
 from topologies.errors import ToolkitError
 from topologies.health.diagnosing import crash_causes, site_causes
 from topologies.health.diagnosing.copies import newest_first
 from topologies.health.diagnosing.guarantees import host_loss_problems
+from topologies.health.diagnosing.kept_advice import keep_stack_state, take_kept_state
 from topologies.health.diagnosing.lost_shards import continued_restore, loss_of, lost_shards
 from topologies.health.diagnosing.preconditions import (
     RESTORES,

@@ -19,10 +19,11 @@ from tests.unit.observations import (
     watched,
 )
 from topologies.commands._status import cause_lines
-from topologies.docker.volumes.kept_files import KeptFiles, keep_stack_state, take_kept_state
+from topologies.docker.volumes.kept_files import KeptFiles
 from topologies.docker.volumes.node_volumes import Volume
 from topologies.errors import CheckFailed
 from topologies.health.diagnosing.diagnosis import diagnose
+from topologies.health.diagnosing.kept_advice import keep_stack_state, take_kept_state
 from topologies.health.diagnosing.preconditions import require_rotatable
 from topologies.health.diagnosing.problem_types import StackState
 from topologies.health.observing.blocked_nodes import BlockedNode, full_endpoint
