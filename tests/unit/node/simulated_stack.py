@@ -316,6 +316,8 @@ class SimulatedStack:
                 return "ERR Rewriting config file: No space left on device"
             case ["CONFIG", "REWRITE"]:
                 self._save(server)
+            case ["CONFIG", "HELP"]:
+                return ["CONFIG <subcommand>"]
             case ["CLIENT", "LIST", *_]:
                 return [server.request or "", *(f"id=1 name={name} age=0" for name in server.clients.values())]
             case ["CLIENT", "KILL", "ID", _]:
