@@ -113,7 +113,9 @@ def screen_with(stack: Stack, story: list[str]) -> list[str]:
 def check_a_colleague_sees_the_same(stack: Stack) -> None:
     """That machine has neither monitoring nor the backup agent. A new fault raises an alert that no `up` has copied."""
     elsewhere = {"DOCKER_HOST": ON_HOSTS["hosts"]["a"]["docker"], "XDG_STATE_HOME": str(stack.folder / "dave")}
-    with link_to_primary(stack) as link, contextlib.suppress(Unreachable):
+    access = stack.access()
+    replicas = [access.inventory.node(name) for name, role in roles(access).items() if role == "replica"]
+    with Link(access, next(node for node in replicas if node.shard == 2)) as link, contextlib.suppress(Unreachable):
         crashed = link.node.name
         link.ask("DEBUG", "ASSERT")
 
