@@ -58,3 +58,15 @@ def test_status_and_the_endpoint_know_a_replica_that_is_behind(tmp_path, pytestc
             replica.execute_command("CLIENT", "UNPAUSE")
             stack.script("status").ok().says("2 replicas in sync")
             await_readers(current.name, behind.name)
+
+
+def test_a_replica_does_not_leave_while_the_other_one_is_behind(make):
+    stack = make({"topology": "replication", "replicas": 2, "replication": {"max_lag_seconds": 3}})
+    access = stack.access()
+    primary, behind, _ = access.inventory.data_nodes
+    with node_client(access, behind) as replica, node_client(access, primary) as writer:
+        replica.execute_command("CLIENT", "PAUSE", 120_000, "WRITE")
+        writer.set("key", "value")
+        stack.script("up", "--yes", "--set", "replicas=1").failed().says("without any synced replica")
+        replica.execute_command("CLIENT", "UNPAUSE")
+    stack.script("up", "--yes", "--set", "replicas=1").ok()

@@ -21,7 +21,8 @@ from topologies.drills.script.steps import Steps
 from topologies.errors import ToolkitError, UsageError
 from topologies.health.diagnosing.problems import shape_problems
 from topologies.health.observing.endpoint_routes import misrouted_endpoints
-from topologies.health.observing.observation import observe_stack
+from topologies.health.observing.observation import observe_fleet, observe_stack
+from topologies.health.observing.replica_lag import with_lags
 from topologies.operations.converge.hand_back import hand_back
 from topologies.operations.switchover import switchover
 from topologies.plan.stop_order import stop_order
@@ -213,8 +214,10 @@ class ActiveFaults:
 
     def _problem(self) -> str | None:
         """Return the first problem of the nodes or the endpoint. Effects of a test's data, such as full memory, are ignored."""
-        observation = observe_stack(self._access)
-        problems = [problem.text for problem in shape_problems(observation, self._access.inventory)]
+        inventory = self._access.inventory
+        with Fleet(self._access) as fleet:
+            observation = with_lags(fleet, observe_fleet(fleet, inventory), inventory)
+        problems = [problem.text for problem in shape_problems(observation, inventory)]
         return next(iter(problems or misrouted_endpoints(self._access, observation).values()), None) or unanswered_ping(
             observation
         )

@@ -231,7 +231,10 @@ def _spare(
 
 
 def _handed_over(groups: Collection[Group], leaving: Collection[str], inventory: Inventory) -> Departure:
-    """Choose successors for leaving primaries, and report shards that would keep no synced replica."""
+    """Choose successors for leaving primaries, and report shards that would keep no synced replica.
+
+    A replica that is behind is a successor all the same, because a switchover waits until it has caught up.
+    """
     switches: dict[str, str] = {}
     unsynced: dict[str, str] = {}
     problems: list[str] = []
@@ -250,7 +253,7 @@ def _handed_over(groups: Collection[Group], leaving: Collection[str], inventory:
             problems.append(f"{primary.name} is primary and would leave without a synced successor: {why}")
             if staying:
                 unsynced[primary.name] = newest_first(staying)[0].name
-        elif inventory.replicas and len(staying) < len(followers) and not synced:
+        elif inventory.replicas and len(staying) < len(followers) and all(node.lag_seconds for node in synced):
             problems.append(
                 f"{', '.join(n.name for n in followers if n.name in leaving)} would leave {primary.name} without any synced "
                 "replica: its data would exist once only"

@@ -11,6 +11,7 @@ from functools import partial
 
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
 from topologies.health.observing.observation import MIN_REPLICAS, PLACEHOLDER, Observation, observe_fleet
+from topologies.health.observing.replica_lag import with_lags
 from topologies.health.observing.unmerged_writes import new_links, unmerged_writes
 from topologies.operations.converge.actions import Action, Addresses, act
 from topologies.operations.converge.containers import (
@@ -196,7 +197,7 @@ def _hand_over(fleet: Fleet, whole: Access, target: Inventory, change: Change, r
     """Switch over from leaving primaries, and move slots to the remaining shards."""
     rebalance = change.rebalance and target.topology == "cluster"
     for _ in range(ROUNDS):
-        observation = observe_fleet(fleet, whole.inventory)
+        observation = with_lags(fleet, observe_fleet(fleet, whole.inventory), whole.inventory)
         found = departure(observation, target, change.leaving)
         reasons = (*found.obstacles, *(() if change.accept_loss else found.problems))
         if reasons:

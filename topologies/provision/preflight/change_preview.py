@@ -14,6 +14,7 @@ from topologies.errors import CheckFailed, Unreachable
 from topologies.health.diagnosing.lost_shards import lost_shards
 from topologies.health.gather import with_volumes
 from topologies.health.observing.observation import Observation, observe_fleet
+from topologies.health.observing.replica_lag import with_lags
 from topologies.health.observing.unmerged_writes import unmerged_writes
 from topologies.operations.converge.leaving_nodes import (
     departure,
@@ -63,7 +64,7 @@ def preview_change(client: docker.DockerClient, state: EngineState, plan: Plan, 
         problem = f"the configuration volume {plan.config_volume} holds no password, so the servers cannot be asked"
         return ChangePreview(tuple(_nodes_changed(change)), () if change.only_grows(plan) else (problem,))
     with Fleet(access) as fleet:
-        observation = observe_fleet(fleet, present)
+        observation = with_lags(fleet, observe_fleet(fleet, present), present)
     if has_consent(plan.stack) and _has_lost_shards(client, state, plan, change):
         # Only the update can give a lost shard a primary. It repeats the checks below before a slot moves or a node leaves.
         return ChangePreview((*_nodes_changed(change), "what moves is decided after the lost data is given up"))
