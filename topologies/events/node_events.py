@@ -53,7 +53,7 @@ def _runs(records: Sequence[Record]) -> Iterator[Event]:
 
 
 def _is_for_restore(kill: Record, restores: Sequence[float], started_at: float) -> bool:
-    """A restore kills the sentinels too, and starts them after the data nodes. Only those know why they were killed."""
+    """A restore kills sentinels that do not stop, and starts them after the data nodes. Only those know of the restore."""
     if kill.node.startswith("sentinel-"):
         return any(started_at <= restored_at <= kill.at for restored_at in restores)
     return bool(kill.text("is_restore"))

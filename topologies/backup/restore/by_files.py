@@ -65,6 +65,7 @@ from topologies.util.progress import Report
 from topologies.util.waiting import Deadline, wait_until
 
 OPEN = f"open to applications; if interrupted from here on, run `{Remedy.UP().command()}` for the replicas"
+SENTINEL_STOP_SECONDS = 5
 
 log = logging.getLogger(__name__)
 
@@ -219,7 +220,7 @@ class _Restore:
         close_for_restore(self._access, self._nodes, self._closed_for, self._require_unchanged)
         give_up = Remedy.ABANDON_RESTORE(self._inventory.stack).command()  # a stopped node cannot say that it is closed
         self._report(f"exchanging the files of the stopped nodes; if interrupted, run the same command again, or `{give_up}`")
-        self._containers.kill(self._inventory.sentinels)
+        self._containers.stop(self._inventory.sentinels, SENTINEL_STOP_SECONDS)  # a kill would raise RedisNodeCrashed
         self._containers.kill(self._nodes)
 
     def _require_unchanged(self) -> None:

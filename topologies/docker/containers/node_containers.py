@@ -123,6 +123,10 @@ class Containers:
         """Start stopped nodes in parallel."""
         self._each(nodes, lambda api, name: api.start(name))
 
+    def stop(self, nodes: Iterable[NodeEntry], patience_seconds: int) -> None:
+        """Stop nodes cleanly and in parallel. Docker kills those that take longer."""
+        self._each(nodes, lambda api, name: api.stop(name, timeout=patience_seconds))
+
     def kill(self, nodes: Iterable[NodeEntry]) -> None:
         """Kill servers, without a handover. Docker does not start a container again that was killed on request."""
 
