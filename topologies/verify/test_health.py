@@ -1,6 +1,7 @@
 """Health and the machine's settings"""
 
 from collections.abc import Callable
+from datetime import datetime
 
 from topologies.checks.examination import examine_stack
 from topologies.docker.engine.kernel_settings import BACKLOG, OVERCOMMIT, READ_KERNEL, kernel_hints, parse_kernel
@@ -31,7 +32,9 @@ def test_the_engine_calls_the_container_healthy(node: Subject) -> None:
         state = node.look()["State"]
         health = state["Health"]
         assert state["Running"] and not state["Paused"], f"the container is {state['Status']}"
-        if health["Status"] == "starting" and not health["Log"]:
+        started_at = datetime.fromisoformat(state["StartedAt"])
+        was_checked = any(datetime.fromisoformat(entry["Start"]) > started_at for entry in health["Log"] or ())
+        if health["Status"] == "starting" and not was_checked:
             return ""  # Docker's first look comes one interval after the start, and the test above has run the check
         return "" if health["Status"] == "healthy" else f"{health['Status']}: {[entry['Output'] for entry in health['Log'][-1:]]}"
 
