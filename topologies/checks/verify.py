@@ -152,7 +152,7 @@ def check_stack(access: Access, connection: Mapping[str, Any]) -> Verification:
     # Without a configuration file: pytest would find that of the project into which this package is installed.
     arguments = [
         str(SUITE), "--stack", access.inventory.stack, "-c", os.devnull, "--rootdir", str(SUITE),
-        "-p", "no:terminal", "-p", "no:cacheprovider",
+        "-p", "no:terminal", "-p", "no:cacheprovider", "--capture=sys",
     ]  # fmt: skip
     code = pytest.main(arguments, plugins=[collector])
     if collector.broken:

@@ -6,6 +6,8 @@ with their volumes. After an interruption, the same command continues; --abandon
 holds; after a copy key by key, that needs --accept-loss.
 """
 
+from collections.abc import Iterator
+from contextlib import contextmanager, nullcontext
 from functools import partial
 from typing import Annotated
 
@@ -16,14 +18,17 @@ from topologies.commands._chosen_stack import YesOption
 from topologies.commands._command import JsonOption, StackOption
 from topologies.commands._output import make_console, print_json
 from topologies.util.plural import plural
+from topologies.util.progress import Report
 lazy from topologies.backup.restore.into_running_stack import abandon
 lazy from topologies.backup.restore.request import RestoreRequest, refuse_combinations
 lazy from topologies.backup.restore.run_restore import run_restore
 lazy from topologies.backup.stored_data import second_of
 lazy from topologies.commands._restore_output import print_restored
+lazy from topologies.commands._working import without_bar, working
 lazy from topologies.commands.backup import backups_of
 lazy from topologies.commands.replay import telling
 lazy from topologies.data.copy.key_filter import KeyFilter
+lazy from topologies.data.copy.stream import CopyProgress
 lazy from topologies.provision.lifecycle.confirmation import confirm, confirm_replacing, require_meant
 lazy from topologies.stack.lock import RESTORE
 lazy from topologies.stack.stack import Stack
@@ -98,18 +103,26 @@ def main(
         stack.locks.require_no_rival(RESTORE)
         _abandon(stack, replace, as_json)
         return
-    say = make_console(stderr=True).print
-    restored = run_restore(stack, backups_of(stack), request, say, confirm=partial(_confirm, yes=yes), copying=telling)
+    creates_stack = to is not None and stack.project.new_spec_file(to) is not None  # its `up` writes to the terminal itself
+    with nullcontext(make_console(stderr=True).print) if creates_stack else working() as say:
+        restored = run_restore(stack, backups_of(stack), request, say, confirm=partial(_confirm, yes=yes), copying=_copying)
     print_restored(restored, stack.name, request, as_json)
     restored.require_proof()
 
 
 def _confirm(target: Stack, keys: int | None, *, yes: bool) -> None:
-    if keys is None:
-        confirm_replacing(target, yes)
-        return
-    require_meant(target)
-    confirm(f"this replaces {plural(keys, 'key')} of stack {target}", "Replace them?", yes)
+    with without_bar():
+        if keys is None:
+            confirm_replacing(target, yes)
+            return
+        require_meant(target)
+        confirm(f"this replaces {plural(keys, 'key')} of stack {target}", "Replace them?", yes)
+
+
+@contextmanager
+def _copying() -> Iterator[tuple[Report, CopyProgress]]:
+    with without_bar(), telling() as callbacks:
+        yield callbacks
 
 
 def _abandon(stack: Stack, accepts_loss: bool, as_json: bool) -> None:

@@ -23,6 +23,7 @@ lazy from topologies.commands import drill
 lazy from topologies.commands._console import new_table
 lazy from topologies.commands._spec_file import overrides_of
 lazy from topologies.commands._verify_file import report_name, verify_file
+lazy from topologies.commands._working import working
 lazy from topologies.docker.engine.tunnel import reach_stack
 lazy from topologies.health.diagnosing.diagnosis import diagnose
 lazy from topologies.health.observing.observation import observe_stack
@@ -112,8 +113,9 @@ def main(
 
 def _verify_stack(stack: Stack, report: Path | None, as_json: bool) -> ExitCode:
     access = stack.access()
-    require_up(access)
-    verification = check_stack(access, stack.connection())
+    with working():
+        require_up(access)
+        verification = check_stack(access, stack.connection())
     if as_json:
         print_json(as_data(stack.name, verification))
     else:
