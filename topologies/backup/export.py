@@ -14,8 +14,10 @@ from topologies.backup.job.run_job import JobContainer, run_job
 from topologies.backup.reading_engine import reading_engine
 from topologies.backup.repository.catalogue import shard_file
 from topologies.backup.repository.manifest import Manifest, ShardRecord, gaps
-from topologies.backup.restore.digest_check import require_equal
+from topologies.backup.restore.digest_check import require_equal, shards_at_once
 from topologies.backup.stack_backups import StackBackups
+from topologies.data.copy.side_by_side import each
+from topologies.data.copy.stream import CopyProgress
 from topologies.data.digest import compare_copies, of_data
 from topologies.data.scratch_content import snapshot_file
 from topologies.data.snapshot_digest import digest_snapshot
@@ -136,23 +138,24 @@ def _require_checksum(manifest: Manifest, shard: ShardRecord, path: Path) -> Non
 
 
 def _load_each(backups: StackBackups, manifest: Manifest, paths: Mapping[int, Path], report: Report) -> str:
-    """Load the written files one after the other. Returns the value for `BackupExport.checked`."""
+    """Load the written files into temporary servers. Returns the value for `BackupExport.checked`."""
     engine = reading_engine(backups, manifest, report)
-    equal = 0
-    for shard, path in paths.items():
+
+    def has_its_digest(shard: int, go_on: CopyProgress) -> bool:
+        path = paths[shard]
         report(f"{path.name}: loading it into a temporary server")
         known = of_data(manifest.digest["shards"][str(shard)]) if manifest.digest else None
         content = snapshot_file(path, f"export-{shard}", database_count(manifest.parameters))
         try:
-            found = digest_snapshot(content, engine, backups.stack, known.boundaries_ms if known else None)
+            found = digest_snapshot(content, engine, backups.stack, known.boundaries_ms if known else None, lambda _: go_on(0, 0))
         except InvalidInput as error:
             raise CheckFailed(f"backup {manifest.id} was not exported: ", error) from None
         comparison = compare_copies(known, found) if known else None
         if comparison and comparison.certain:
             require_equal(comparison, f"backup {manifest.id} was not exported, because {path.name} differs from its digest")
-        if comparison and comparison.equal:
-            equal += 1
-    return "digest" if equal == len(paths) else "loaded"
+        return bool(comparison and comparison.equal)
+
+    return "digest" if all(each(list(paths), has_its_digest, width=shards_at_once(manifest))) else "loaded"
 
 
 def _publish(written: list[Path], folder: Path) -> None:

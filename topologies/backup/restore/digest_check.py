@@ -52,7 +52,7 @@ class ShardDigests:
         self._report = report
         self._may_read = threading.Event()
         self._stopping = threading.Event()
-        self._pool = ThreadPoolExecutor(_width(manifest), "digest", initializer=yield_to_servers)
+        self._pool = ThreadPoolExecutor(shards_at_once(manifest), "digest", initializer=yield_to_servers)
         self._readings: dict[str, Future[Digest]] = {}
 
     def begin(self, contents: Sequence[FilesOnVolume]) -> None:
@@ -89,7 +89,7 @@ class ShardDigests:
             raise Undetermined("the digest was given up")
 
 
-def _width(manifest: Manifest) -> int:
+def shards_at_once(manifest: Manifest) -> int:
     """How many shards are read at once."""
     half_of_cpus = max(1, (os.cpu_count() or 1) // 2)
     return max(half_of_cpus, SMALL_AT_ONCE) if manifest.bytes < SMALL_BYTES else half_of_cpus

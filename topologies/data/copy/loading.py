@@ -4,6 +4,7 @@ import os
 import secrets
 import shlex
 from collections.abc import Collection, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 from dataclasses import dataclass, field, replace
 
@@ -52,13 +53,16 @@ def load_snapshots(
     Servers that a killed run has left are used again, except with a filter and `for_merge`: both change the keys there.
     """
     changes_keys = bool(key_filter) or for_merge
+    servers: list[ExitStack] = []
+    held.callback(_remove_all, servers)
 
     def load(snapshot: Content, _: CopyProgress) -> Loaded:
         if changes_keys:
             snapshot = replace(snapshot, source=f"{snapshot.source}/{secrets.token_hex(4)}")
         server = scratch_server(inventory.stack, f"{purpose}-{snapshot.name}", inventory.temporary_engine, snapshot)
-        scratch = server.__enter__()
-        held.push(server)
+        removal = ExitStack()
+        scratch = removal.enter_context(server)
+        servers.append(removal)
         say(f"snapshot {snapshot.name} is loaded")
         if not key_filter:
             return Loaded(scratch)
@@ -72,6 +76,14 @@ def load_snapshots(
     if key_filter:
         _check_patterns(key_filter, loaded, say)
     return loaded
+
+
+def _remove_all(servers: Collection[ExitStack]) -> None:
+    """Removing a container mostly waits, so several go at once. Each is tried, also if another one fails."""
+    with ThreadPoolExecutor(WIDTH) as pool:
+        removals = [pool.submit(server.close) for server in servers]
+    for removal in removals:
+        removal.result()
 
 
 def _check_patterns(key_filter: KeyFilter, loaded: Collection[Loaded], say: Report) -> None:
