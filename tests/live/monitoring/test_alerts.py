@@ -34,6 +34,7 @@ ELSEWHERE = {
     "RedisDiskAlmostFull", "RedisScriptBlocks", "RedisPrimaryLoading", "RedisConnectionsAlmostFull", "RedisMonitoringLockedOut",
     "RedisMetricsMissing", "RedisAlertsUndelivered", "RedisFullSyncLoop", "RedisNodeCrashed", "RedisRestartLoop",
     "RedisKeptFiles", "RedisStackProblem", "RedisSplitBrain", "RedisWritesPaused", "RedisDataFilesMissing",
+    "RedisRestoreUnfinished",
 }  # fmt: skip
 LONGEST_SECONDS = 240
 """An alert that waits for 2 minutes, and some scrapes, on a busy machine."""
