@@ -13,7 +13,7 @@ VERBS = frozenset({"stop", "kill", "restart", "remove", "remove_container", "rem
 NO_CONTAINER = re.compile(
     r"os|self|agent|client|pruning|columns|links|volume|shell|.*process|.*\]|self\.(load|sandboxes|_store|_faults|_exchanges)"
     r"|deadline|quiet|settled|patience|self\._(next_line|stall|recovery)|spec|node|description|step|OUTGOING_PORTS"
-    r"|self\.logged_in"
+    r"|self\.logged_in|bar|_shown"
 )
 """What else has attributes of these names: processes, lists, deadlines, the restart policy and so on."""
 MOST_PLACES_FOR_NODES = 12
