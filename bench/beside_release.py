@@ -24,7 +24,6 @@ from rich.table import Table
 from bench import failover, idle, planned_failover, resharding
 from bench.comparison import Comparison
 from bench.crash_targets import our_stack
-from bench.earlier_commit import export
 from bench.pulumi_stack import ROOT, pulumi_stack
 from topologies.commands._command import run
 from topologies.commands._output import make_console
@@ -33,6 +32,7 @@ from topologies.operations.reshard.move_slots import carry_out
 from topologies.operations.reshard.proposal import propose
 from topologies.spec.engine_candidates import BUILD_IMAGES
 from topologies.throwaway.stack import throwaway_stack
+lazy from bench.earlier_commit import export  # the earlier commit lacks it
 
 Samples = Iterator[tuple[str, str, float]]
 """The name of a figure, its unit, and one value."""
