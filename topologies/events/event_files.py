@@ -3,14 +3,11 @@
 Nodes are found by their labels, and need neither a running server nor a container.
 """
 
-import base64
 import io
-import json
 import tarfile
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from datetime import datetime
 from typing import Any
 
 from docker.errors import APIError, NotFound
@@ -28,7 +25,6 @@ from topologies.util.event_record import Record, parse_records
 
 EVENTS = "events"
 """The folder on a volume."""
-INCIDENT = f"{DATA}/{EVENTS}/incident"
 NODE_LABEL = f"{LABEL_PREFIX}.node"
 SHARD_LABEL = f"{LABEL_PREFIX}.shard"
 _APPEND = f"""\
@@ -110,15 +106,6 @@ def _records_in(archive: bytes, node: str) -> list[Record]:
             if member.isfile() and (file := files.extractfile(member)):
                 records += parse_records(node, file.read().decode(errors="replace"))
     return records
-
-
-def last_incident(client: Any, container: str) -> float:
-    """When a node has last noted a crash or a change of role that may be unplanned; 0 if never. It reads no file."""
-    api = client.api
-    url = f"{api.base_url}/v{api.api_version}/containers/{container}/archive"
-    answer = api.head(url, params={"path": INCIDENT}, timeout=api.timeout)
-    stat = answer.headers.get("X-Docker-Container-Path-Stat")
-    return datetime.fromisoformat(json.loads(base64.b64decode(stat))["mtime"]).timestamp() if stat else 0.0
 
 
 def append(client: Any, stack: str, node: FoundNode, records: Sequence[tuple[str, Record]], engine: Engine | None) -> None:

@@ -7,15 +7,16 @@ from concurrent.futures import ThreadPoolExecutor
 
 from topologies.docker.engine.stack_engines import StackEngines
 from topologies.events.event import Event, Kind
-from topologies.events.event_files import last_incident
-from topologies.events.location import Location
-from topologies.events.node_events import node_events
-from topologies.events.node_records import AT_ONCE, DOCKER_ERRORS, read_node_records
+from topologies.events.incident_mark import last_incident
 from topologies.stack.inventory import Inventory, NodeEntry
 from topologies.util.plural import plural
+lazy from topologies.events.location import Location
+lazy from topologies.events.node_events import node_events
+lazy from topologies.events.node_records import DOCKER_ERRORS, read_node_records
 
 RECENT_SECONDS = 86400
 DOCKER_SECONDS = 5
+AT_ONCE = 8
 
 log = logging.getLogger(__name__)
 

@@ -5,7 +5,8 @@ from contextlib import closing
 
 from topologies.docker.engine.docker_client import docker_client
 from topologies.events.crash_reports import find_causes
-from topologies.events.event_files import append, find_nodes, last_incident, read_node
+from topologies.events.event_files import append, find_nodes, read_node
+from topologies.events.incident_mark import last_incident
 from topologies.events.location import Location
 from topologies.events.node_records import DOCKER_SECONDS, read_node_records
 from topologies.monitoring.alert_history import as_record, read_episodes, saved_episodes

@@ -43,7 +43,9 @@ note_kill() {
     fi
     note_event runs "$(event_time)" killed "seen_at=$(last_sign_of_life)" "is_restore=$is_restore"
     rm -f "$OPEN_RUN"
-    mark_incident
+    if [ -z "$is_restore" ]; then
+        mark_incident
+    fi
 }
 
 # For a start, before it changes a file. Nobody has noted the end of the last run if its whole container was killed, or if its

@@ -118,3 +118,9 @@ def test_records_that_cannot_be_written_are_not_acknowledged(run, tmp_path):
     (tmp_path / "events").write_text("no folder")
     run(TAKE, "backups")
     assert "KILL" not in (tmp_path / "asked").read_text()
+
+
+def test_the_kill_of_a_restore_marks_no_incident(run, tmp_path):
+    records = run("is_being_restored() { true; }; note_start; note_missed_end")
+    assert [record.kind for record in records] == ["started", "killed"]
+    assert not (tmp_path / "events/incident").exists()

@@ -4,8 +4,6 @@ Each subject has a verdict of its own, which only a reading of that subject lift
 because a damaged repository may not take them. `status` reports them, and the retention relies on no backup that has one.
 """
 
-__lazy_modules__ = ["topologies.backup.repository.home"]
-
 import time
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field

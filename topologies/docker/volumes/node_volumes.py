@@ -1,5 +1,7 @@
 """Reads the data volumes of nodes: whether they exist, how full their disks are, and how new their files are."""
 
+__lazy_modules__ = ["topologies.docker.containers.container", "topologies.docker.volumes.volume_files"]
+
 import logging
 from collections.abc import Iterable
 from concurrent.futures import ThreadPoolExecutor

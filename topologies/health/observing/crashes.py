@@ -1,5 +1,7 @@
 """Reads why servers have died. Docker forgets that at a restart, so each node records it (topologies/node/crash.sh)."""
 
+__lazy_modules__ = ["topologies.docker.volumes.volume_files"]
+
 import logging
 from collections.abc import Iterator
 from dataclasses import dataclass
