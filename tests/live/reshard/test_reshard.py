@@ -16,6 +16,7 @@ from tests.live.movers import SLOW, assert_whole, await_begun, kill_in_the_middl
 from tests.live.sandboxes import running_stack
 from tests.waiting import wait_until
 from topologies.errors import CheckFailed, ToolkitError
+from topologies.health.observing.observation import observe_stack
 from topologies.operations.reshard.journal import Journal, JournalEntry, timestamp
 from topologies.operations.reshard.lease import KEY
 from topologies.operations.reshard.move_slots import carry_out, resume
@@ -172,11 +173,16 @@ class Mover:
 def assert_only_delayed(access: Access, stack: Stack, source: str, victim: str, ledger: Ledger) -> None:
     """`victim` is killed while `source` gives most of its slots away: the move goes on, and loses only writes in flight."""
     wait_until_durable(access)
+    (successor,) = look(access).replicas_of(victim)  # it may have been made for another shard
+
+    def not_promoted() -> str:
+        return "" if observe_stack(access).of(successor).is_primary else f"{successor} is no primary"
+
     with Load(access, f"during-{next(iter(ledger.acknowledged))}", writers=2) as load, Mover(access, {source: 0.1}) as mover:
         load.wait_for(200)
         with load.crash_of_primary():
             stack.container(victim).kill()
-        stack.wait_promoted(access, victim, 60)
+        wait_until(f"a primary in place of {victim}", not_promoted, 60)
         stack.container(victim).start()  # a successor gets no further slots until it has a replica
     stack.wait_healthy(access, 60)
     assert mover.error is None, str(mover.error)
