@@ -16,6 +16,7 @@ from topologies import PROGRAM
 from topologies.commands._command import locating_options
 from topologies.commands._log import is_verbose
 from topologies.commands._output import make_console, print_json
+from topologies.commands._working import moving_bar
 from topologies.errors import ExitCode, Unreachable
 from topologies.remedies import Message
 lazy from topologies.checks.examination import gather_all_facts
@@ -41,7 +42,7 @@ lazy from topologies.stack.stack import Stack
 def show_status(stack: Stack, as_json: bool, watch: bool, interval: float) -> ExitCode:
     access = stack.access()
     inventory = access.inventory
-    with Fleet(access) as fleet, ThreadPoolExecutor(5) as pool:
+    with moving_bar(), Fleet(access) as fleet, ThreadPoolExecutor(5) as pool:
         observation = observe_fleet(fleet, inventory)
         # The kernel's settings do not change, so they are shown only on request, or when a node cannot persist its data.
         is_failing = any(node.info and not node.info.persistence.is_ok for node in observation.nodes)
@@ -62,7 +63,8 @@ def show_status(stack: Stack, as_json: bool, watch: bool, interval: float) -> Ex
         hints = of_hosts.result() + edits + _hints(stack, fleet, inventory)
         events_command = shlex.join((PROGRAM, "events", "--stack", inventory.stack, *locating_options()))
         hints += describe_incidents(incidents.result(), events_command)
-        if watch:
+    if watch:
+        with Fleet(access) as fleet:
             _watch(fleet, access, hints, as_json, interval)
     if console is None:
         print_json(data(observation, inventory, judged, hints) | {"kept_files": list(map(asdict, facts.kept))})

@@ -2,9 +2,9 @@
 
 import sys
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 
-from rich.progress import BarColumn, Progress, TimeElapsedColumn
+lazy from rich.progress import BarColumn, Progress, TimeElapsedColumn
 
 from topologies.commands._output import make_console
 from topologies.util.progress import Report
@@ -17,14 +17,21 @@ def working() -> Iterator[Report]:
     """A moving bar with the elapsed time, on stderr. Lines for the yielded function appear above it."""
     console = make_console(stderr=True)
     console.file = sys.stderr  # The checks of `verify` run in pytest, which replaces `sys.stderr`.
-    columns = (BarColumn(), TimeElapsedColumn())
-    with Progress(*columns, console=console, transient=True, disable=not console.is_terminal) as bar:
+    if not console.is_terminal:
+        yield console.print
+        return
+    with Progress(BarColumn(), TimeElapsedColumn(), console=console, transient=True) as bar:
         bar.add_task("", total=None)
         _shown.append(bar)
         try:
             yield console.print
         finally:
             _shown.remove(bar)
+
+
+def moving_bar() -> AbstractContextManager[object]:
+    """`working` for a command that prints nothing until it has its answer. Without a terminal, it imports nothing."""
+    return working() if sys.stderr.isatty() else nullcontext()
 
 
 @contextmanager

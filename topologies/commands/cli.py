@@ -7,6 +7,7 @@ import os
 import shutil
 import subprocess
 import sys
+from contextlib import ExitStack
 from itertools import islice
 from typing import Annotated, Any, NoReturn
 
@@ -16,11 +17,11 @@ from typer.core import TyperCommand
 from topologies.commands._client_arguments import KEY_LISTINGS, ClientArguments, uses_input
 from topologies.commands._command import HELP_OPTIONS, StackOption, new_app
 from topologies.commands._noting import note_client
-from topologies.commands._output import make_console
 from topologies.errors import CheckFailed, ToolkitError, Unreachable, UsageError
 from topologies.remedies import Remedy
 lazy from topologies.backup.reading_server import READER, ReadingServer, reading_server
 lazy from topologies.backup.repository.catalogue import LATEST
+lazy from topologies.commands._working import working
 lazy from topologies.commands.backup import backups_of
 lazy from topologies.docker.engine.docker_cli import docker_command
 lazy from topologies.health.diagnosing.preconditions import require_no_crowded_node
@@ -161,8 +162,10 @@ def main(
         export = Remedy.EXPORT_BACKUP(stack, f"{stack}-rdb", "--backup", backup or LATEST, when="for the files of a backup")
         raise UsageError("the temporary server sends no snapshot", export)
     own_client = _own_client() if host else None
-    report = make_console(stderr=True).print
-    with reading_server(backups_of(stack), report, backup=backup, at=at, owner=owner) as server:
+    backups = backups_of(stack)
+    with ExitStack() as held:
+        with working() as report:
+            server = held.enter_context(reading_server(backups, report, backup=backup, at=at, owner=owner))
         return _run_client(server, command, own_client)
 
 

@@ -8,6 +8,7 @@ lazy from rich.table import Table
 from topologies.commands._command import JsonOption, StackOption
 from topologies.commands._libraries import import_clients
 from topologies.commands._output import make_console, print_json
+from topologies.commands._working import moving_bar
 from topologies.errors import ExitCode, Unreachable
 from topologies.remedies import Advice
 from topologies.util.plural import plural
@@ -66,7 +67,7 @@ def main(stack: StackOption, as_json: JsonOption = False) -> ExitCode:
     import_clients()
     access = stack.access()
     inventory = access.inventory
-    with Fleet(access) as fleet:
+    with moving_bar(), Fleet(access) as fleet:
         seen = observe_fleet(fleet, inventory)
         seen = with_volumes(seen, inventory, [node.name for node in seen.nodes if not node.reachable or node.is_stale])
         judged = diagnose(Facts(inventory, seen, misrouted=misrouted_endpoints(access, seen)))

@@ -12,6 +12,7 @@ from topologies.commands._command import JsonOption, NameOption, project_of, sta
 from topologies.commands._log import is_verbose
 from topologies.commands._output import make_console, print_json
 from topologies.commands._time_window import SinceOption, UntilOption, parse_window
+from topologies.commands._working import moving_bar
 from topologies.errors import ExitCode, Unreachable
 lazy from topologies.commands._events import as_json_data, as_lines
 lazy from topologies.events.location import locate
@@ -37,7 +38,9 @@ def main(
     window = parse_window(since, until, now)
     first = window.since or max(1.0, (window.until or now) - DEFAULT_SECONDS)
     found = _stack_up_or_down(context, stack)
-    timeline = gather_timeline(locate(found), found.access, first, window.until)
+    location = locate(found)
+    with moving_bar():
+        timeline = gather_timeline(location, found.access, first, window.until)
     if as_json:
         print_json(as_json_data(timeline))
     else:

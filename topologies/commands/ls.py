@@ -11,6 +11,7 @@ lazy from rich.text import Text
 from topologies.commands._command import JsonOption
 from topologies.commands._libraries import import_clients
 from topologies.commands._output import make_console, print_json
+from topologies.commands._working import moving_bar
 from topologies.errors import ExitCode, ToolkitError, UsageError
 from topologies.remedies import Remedy
 lazy from topologies.checks.examination import examine_stack
@@ -60,7 +61,8 @@ def main(as_json: JsonOption = False) -> ExitCode:
     on_engine = stacks_on_chosen_engine()
     stacks += stacks_of_colleagues(on_engine, stacks)
     others = rows_of_other_owners(on_engine, stacks)
-    rows = [*rows_of(stacks), *unreadable, *others]
+    with moving_bar():
+        rows = [*rows_of(stacks), *unreadable, *others]
     if as_json:
         print_json([asdict(row) for row in rows])
     elif rows:

@@ -12,6 +12,7 @@ lazy from rich.console import Console
 
 from topologies.commands._command import JsonOption, StackOption
 from topologies.commands._output import make_console, print_json
+from topologies.commands._working import moving_bar
 from topologies.errors import ExitCode, ToolkitError
 from topologies.util.plural import plural
 lazy from topologies.commands.reshard import show_progress
@@ -52,7 +53,8 @@ def main(
             if node.is_stale and node.keys:
                 make_console(stderr=True).print(f"warning: {describe_stale(node, time.time())}")
     if dry_run:
-        assessment = assess(access, accept_loss)
+        with moving_bar():
+            assessment = assess(access, accept_loss)
         if as_json:
             print_json(assessment_json(assessment))
         else:

@@ -1,30 +1,36 @@
 """Packs the modules that a process in a helper container needs, so that it always runs the same release as its caller."""
 
-import ast
 import importlib.util
 import io
+import re
 import zipfile
 from collections.abc import Iterable, Iterator
 from functools import cache
 from pathlib import Path
 
 from topologies.errors import ToolkitError
-from topologies.paths import PACKAGE, PROJECT_FOLDER
+from topologies.paths import PROJECT_FOLDER
 
 NOT_IN_CONTAINERS = ("topologies.provision", "topologies.providers")
 """They need pulumi, which the client image does not have."""
-DATA_FILES = (".lua",)
+DATA_FILES = "*.lua"
 LIBRARY_FILES = (".py", ".lua")
 ZIP_TIME = (1980, 1, 1, 0, 0, 0)
 """A constant, so that the same code gives the same bytes in every checkout."""
+_FOR_TYPE_CHECKERS = re.compile(r"^if TYPE_CHECKING:.*\n(?:(?: .*)?\n)*", re.MULTILINE)
+_IMPORT = re.compile(r"^ *(?:lazy )?from (topologies[\w.]*) import (\([^)]*\)|[\w, ]+)", re.MULTILINE)
 
 
 def bootstrap(module: str, read: str = "sys.stdin.buffer.readline()") -> str:
-    """The Python program that unpacks the code (base64) from the expression `read` and runs `main` of `module`."""
+    """The Python program that unpacks the code (base64) from the expression `read` and runs `main` of `module`.
+
+    It extracts the archive, because Python compiles each module twice when it imports from one.
+    """
     return (
-        "import sys,base64,tempfile,pathlib;"
-        "code=tempfile.NamedTemporaryFile(suffix='.zip');"
-        f"code.write(base64.b64decode({read}));code.flush();sys.path.insert(0,code.name);"
+        "import sys,base64,io,tempfile,pathlib,zipfile;"
+        "code=tempfile.TemporaryDirectory();"
+        f"zipfile.ZipFile(io.BytesIO(base64.b64decode({read}))).extractall(code.name);"
+        "sys.path.insert(0,code.name);sys.dont_write_bytecode=True;"
         f"from {module} import main;main()"
     )
 
@@ -57,19 +63,21 @@ def pack(entry: str, libraries: Iterable[str] = ()) -> bytes:
 def needed_files(entry: str) -> tuple[Path, ...]:
     """The files of the module `entry` and of all that it imports from this package."""
     found: set[Path] = set()
+    seen: set[str] = set()
     pending = [entry]
     while pending:
         name = pending.pop()
-        if name.startswith(NOT_IN_CONTAINERS):
+        if name in seen or name.startswith(NOT_IN_CONTAINERS):
             continue
+        seen.add(name)
         file = _file_of(name)
-        if file is None or file in found:
+        if file is None:
             continue
         found.add(file)
         if file.name != "__init__.py":
-            found.update(other for other in file.parent.iterdir() if other.suffix in DATA_FILES)
+            found.update(file.parent.glob(DATA_FILES))
         pending.append(name.rpartition(".")[0])
-        pending.extend(_imports(ast.parse(file.read_bytes())))
+        pending.extend(_imports(file.read_text(encoding="utf-8")))
     return tuple(sorted(found))
 
 
@@ -79,18 +87,11 @@ def _file_of(module: str) -> Path | None:
     return next((file for file in candidates if file.is_file()), None)
 
 
-def _imports(tree: ast.AST) -> Iterator[str]:
-    """Modules of this package that a file imports anywhere, except under TYPE_CHECKING."""
-    for node in ast.iter_child_nodes(tree):
-        if isinstance(node, ast.If) and isinstance(node.test, ast.Name) and node.test.id == "TYPE_CHECKING":
-            continue
-        if isinstance(node, ast.ImportFrom) and (node.module or "").partition(".")[0] == PACKAGE.name:
-            yield str(node.module)
-            yield from (f"{node.module}.{alias.name}" for alias in node.names)
-        elif isinstance(node, ast.Import):
-            yield from (alias.name for alias in node.names if alias.name.partition(".")[0] == PACKAGE.name)
-        elif not isinstance(node, ast.expr):  # most of a tree, and never with an import
-            yield from _imports(node)
+def _imports(source: str) -> Iterator[str]:
+    """What a file imports from this package, except under TYPE_CHECKING. Parsing the files would delay every job by 0.2 s."""
+    for module, names in _IMPORT.findall(_FOR_TYPE_CHECKERS.sub("", source)):
+        yield module
+        yield from (f"{module}.{name}" for name in re.findall(r"\w+", names))
 
 
 def _library(name: str) -> Path:

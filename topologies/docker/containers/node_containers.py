@@ -7,12 +7,11 @@ import logging
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
-from http import HTTPStatus
 from typing import Any
 
 from docker.errors import APIError, NotFound
-from docker.utils import decode_json_header
 
+from topologies.docker.containers.container_paths import is_absent, modified_at
 from topologies.docker.engine.stack_engines import StackEngines
 from topologies.docker.images.deployed_image import deployed_image_id
 from topologies.errors import CheckFailed, Unreachable
@@ -153,17 +152,11 @@ class Containers:
 
     def lacks(self, node: NodeEntry, path: str) -> bool:
         """Whether Docker reports that a path does not exist in a node. This starts no process, so it is far faster than `run`."""
-        return bool(self._look_up(node, path).status_code == HTTPStatus.NOT_FOUND)
+        return is_absent(self._engines.of(node), node.container, path)
 
     def modified_at(self, node: NodeEntry, path: str) -> datetime | None:
         """When a file or folder in a node was last modified; None if Docker does not tell. As fast as `lacks`."""
-        header = self._look_up(node, path).headers.get("X-Docker-Container-Path-Stat")
-        return datetime.fromisoformat(decode_json_header(header)["mtime"]) if header else None
-
-    def _look_up(self, node: NodeEntry, path: str) -> Any:
-        api = self._engines.of(node).api
-        url = f"{api.base_url}/v{api.api_version}/containers/{node.container}/archive"
-        return api.head(url, params={"path": path}, timeout=api.timeout)
+        return modified_at(self._engines.of(node), node.container, path)
 
     def make_like(self, pattern: NodeEntry, node: NodeEntry, image: str, user: str, label: str) -> None:
         """Start a container for `node` with the limits, capabilities and mounts of `pattern`, and the given label.

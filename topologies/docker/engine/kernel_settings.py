@@ -88,5 +88,5 @@ def host_hints(inventory: Inventory, running: list[str]) -> tuple[str, ...]:
         if node is not None:
             found = read_kernel(node.container, inventory.engine_address(host))
             hosts.setdefault(tuple(sorted(found.items())), []).append(host)
-    is_vm = not inventory.is_on_hosts and is_surely_in_vm()
+    is_vm = bool(hosts) and not inventory.is_on_hosts and is_surely_in_vm()
     return tuple(hint for found, names in hosts.items() for hint in kernel_hints(dict(found), ", ".join(sorted(names)), is_vm))

@@ -1,6 +1,8 @@
 """Clients of the Docker engines on which a stack runs."""
 
+import threading
 import time
+from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from typing import Any
 
@@ -21,6 +23,7 @@ class StackEngines:
         self._timeout_seconds = timeout_seconds
         self._clients: dict[str, Any] = {}
         self._silent: dict[str, tuple[float, Unreachable]] = {}
+        self._connecting: dict[str, threading.Lock] = defaultdict(threading.Lock)
 
     def of(self, node: NodeEntry) -> Any:
         """The engine that runs the container of a node."""
@@ -53,8 +56,10 @@ class StackEngines:
 
     def on(self, docker_host: str) -> Any:
         """The engine of a host of the stack, or with LOCAL_HOST the one that this environment uses."""
-        if docker_host in self._clients:
-            return self._clients[docker_host]
+        with self._connecting[docker_host]:
+            return self._clients.get(docker_host) or self._connect(docker_host)
+
+    def _connect(self, docker_host: str) -> Any:
         asked, error = self._silent.get(docker_host, (0.0, None))
         if error is not None and time.monotonic() - asked < SILENT_SECONDS:
             raise error

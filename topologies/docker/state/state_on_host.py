@@ -58,7 +58,8 @@ class StateOnHost:
     def write(self, copy: StateCopy, beside_data: bool = False) -> None:
         if volume := self._data if beside_data else self._config:
             with self._mounted(volume) as container:
-                container.put_archive(CONFIG, archive({FILE: copy.pack()}, ROOT_ONLY))
+                line = f"{copy.pack()}\n"  # `read_from` would fetch a text without the end of its line twice
+                container.put_archive(CONFIG, archive({FILE: line}, ROOT_ONLY))
 
     def _read(self, volume: str | None, path: str) -> str | None:
         if volume is None or not (self._containers or self._image):

@@ -1,6 +1,7 @@
 """The code that goes into helper containers: complete, and free of what the client image does not have."""
 
 import ast
+import base64
 import io
 import re
 import subprocess
@@ -12,10 +13,11 @@ import pytest
 
 from tests.unit.observations import inventory_of
 from toolchain import container_modules
-from topologies.docker.containers.container_code import pack
+from topologies.docker.containers.container_code import NOT_IN_CONTAINERS, bootstrap, needed_files, pack
 from topologies.drills.load.launcher import CLIENTS, LIMITS, POSTGRES, WATCHER, WORKLOADS
 from topologies.errors import ToolkitError
 from topologies.monitoring.shared_container import AGENT
+from topologies.paths import PROJECT_FOLDER
 
 BACKUP_JOBS = (
     "topologies.backup.agent.main",
@@ -101,3 +103,34 @@ def test_the_python_of_the_images_can_parse_it() -> None:
 def test_the_linters_know_every_module_that_runs_in_a_container() -> None:
     assert {CLIENTS, WATCHER, WORKLOADS, RECEIVER, *BACKUP_JOBS, *AGENTS} <= set(container_modules.programs())
     assert container_modules.FILE.read_text() == container_modules.text(), "write it again: make generate"
+
+
+def imported_modules(tree):
+    for node in ast.iter_child_nodes(tree):
+        if isinstance(node, ast.Import):
+            yield from (alias.name for alias in node.names)
+        elif isinstance(node, ast.ImportFrom):
+            assert node.level == 0, "a relative import is not packed"
+            yield node.module
+            yield from (f"{node.module}.{alias.name}" for alias in node.names)
+        elif not (isinstance(node, ast.If) and ast.unparse(node.test) == "TYPE_CHECKING"):
+            yield from imported_modules(node)
+
+
+def test_every_import_that_the_parser_finds_is_packed() -> None:
+    imports = {file: set(imported_modules(ast.parse(file.read_bytes()))) for file in container_modules.modules()}
+    for program in container_modules.programs():
+        packed = set(needed_files(program))
+        names = {name for file in packed for name in imports.get(file, ()) if not name.startswith(NOT_IN_CONTAINERS)}
+        files = {PROJECT_FOLDER / f"{name.replace('.', '/')}.py" for name in names}
+        assert {file for file in files if file.exists()} <= packed, program
+
+
+def test_the_bootstrap_runs_the_archive_and_leaves_no_file(tmp_path: Path) -> None:
+    archive = io.BytesIO()
+    with zipfile.ZipFile(archive, "w") as files:
+        files.writestr("job.py", "def main(): print(input())")
+    lines = base64.b64encode(archive.getvalue()) + b"\nrequest\n"
+    printed = subprocess.check_output([sys.executable, "-c", bootstrap("job")], input=lines, env={"TMPDIR": str(tmp_path)})
+    assert printed == b"request\n"
+    assert list(tmp_path.iterdir()) == []
