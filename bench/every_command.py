@@ -2,6 +2,7 @@
 
 usage: python -m bench.every_command [SHAPE …]
 
+The same spec also starts as a sandbox, from a command, from Python and from pytest, and as a component of a Pulumi program.
 The commands run at a terminal. Each row also has the CPU time of the command's own processes, and its longest silence.
 """
 
@@ -18,9 +19,11 @@ from itertools import pairwise
 from typing import Annotated, Any
 
 import typer
+import yaml
 from rich.table import Table
 
 from bench.commands import Installation, installed
+from bench.pulumi_stack import UP, output_of
 from topologies.commands._command import run
 from topologies.commands._output import make_console
 from topologies.errors import UsageError
@@ -32,6 +35,10 @@ class Shape:
     keys: int = 0
     value_bytes: int = 0
     more_backups: int = 0
+
+    @property
+    def is_empty(self) -> bool:
+        return not (self.keys or self.more_backups)
 
 
 ONE_NODE = {"topology": "standalone", "memory": {"maxmemory": "1gb"}}
@@ -54,6 +61,21 @@ PYTHON_CALLS = (
     "restore(accept_loss=True, progress=print)",
 )
 """Each is called on `open_stack()`, in a new interpreter."""
+SANDBOX_PROGRAM = """
+from topologies.testing import sandbox
+with sandbox(**{spec!r}) as stack:
+    stack.client().ping()
+"""
+SANDBOX_TEST = """
+import pytest
+@pytest.mark.redis_sandbox(**{spec!r})
+def test_it_answers(redis_sandbox):
+    assert redis_sandbox.client().ping()
+"""
+COMPONENT_PROGRAM = """
+import topologies
+topologies.{component}("cache", **{fields!r})
+"""
 KEYS_PER_SCRIPT = 250_000
 FILL = "for n = ARGV[1] + 1, ARGV[2] do redis.call('SETRANGE', 'key:' .. n, ARGV[3] - 1, 'x') end"
 
@@ -72,12 +94,17 @@ def main(names: Annotated[list[str] | None, typer.Argument(help=f"{', '.join(SHA
     if unknown := set(names or ()) - set(SHAPES):
         raise UsageError(f"there is no shape {', '.join(sorted(unknown))}; use {', '.join(SHAPES)}")
     for name in names or SHAPES:
-        with installed("every", SHAPES[name].spec) as installation:
-            fill(installation, SHAPES[name])
+        shape = SHAPES[name]
+        with installed("every", shape.spec) as installation:
+            fill(installation, shape)
             timings = [at_terminal(installation, command, installation.words(command)) for command in COMMANDS]
             for call in PYTHON_CALLS:
                 program = f"from topologies import open_stack; open_stack().{call}"
                 timings.append(at_terminal(installation, f"Python: {call}", [sys.executable, "-P", "-c", program]))
+            if shape.is_empty:
+                installation.run("down --data delete --yes")  # it would take CPU time from the others
+                timings += time_sandboxes(installation, shape.spec)
+                timings += time_component(installation, shape.spec)
         table = Table("command", "exit code", "s", "CPU, s", "longest silence, s", title=name)
         for timing in sorted(timings, key=lambda timing: -timing.seconds):
             figures = (timing.seconds, timing.cpu_seconds, timing.silent_seconds)
@@ -91,6 +118,38 @@ def fill(installation: Installation, shape: Shape) -> None:
         installation.run(f"cli -e EVAL {shlex.quote(FILL)} 0 {first} {last} {shape.value_bytes}")
     for _ in range(shape.more_backups):
         installation.run("backup create --no-digest")
+
+
+def time_sandboxes(installation: Installation, spec: Mapping[str, Any]) -> list[Timing]:
+    """Each starts a sandbox, sends a command and removes it."""
+    (installation.place.folder / "test_sandbox.py").write_text(SANDBOX_TEST.format(spec=spec))
+    programs = {
+        "run SPEC -- true": installation.words(f"run {installation.place.spec_file.name} -- true"),
+        "Python: sandbox()": [sys.executable, "-P", "-c", SANDBOX_PROGRAM.format(spec=spec)],
+        "pytest: redis_sandbox": [sys.executable, "-P", "-m", "pytest", "test_sandbox.py"],
+    }
+    return [at_terminal(installation, name, words) for name, words in programs.items()]
+
+
+def time_component(installation: Installation, spec: Mapping[str, Any]) -> list[Timing]:
+    folder = installation.place.folder / "program"
+    folder.mkdir()
+    project = {"name": installation.place.name, "runtime": {"name": "python", "options": {"virtualenv": sys.prefix}}}
+    (folder / "Pulumi.yaml").write_text(yaml.safe_dump(project))
+    fields = {name: value for name, value in spec.items() if name != "topology"}
+    (folder / "__main__.py").write_text(COMPONENT_PROGRAM.format(component=spec["topology"].title(), fields=fields))
+    output_of(["pulumi", "stack", "init", "dev"], installation.environment, folder)
+    up = ["pulumi", "--cwd", str(folder), *UP]
+    steps = {
+        "component: first pulumi up": up,
+        "component: unchanged pulumi up": up,
+        "component: status": installation.words(f"status --project {folder}"),
+        "component: unchanged up": installation.words(f"up --project {folder} --yes"),
+    }
+    try:
+        return [at_terminal(installation, name, words) for name, words in steps.items()]
+    finally:
+        installation.run(f"down --project {folder} --data delete --yes")
 
 
 def at_terminal(installation: Installation, command: str, words: Sequence[str]) -> Timing:

@@ -16,6 +16,7 @@ from redis.backoff import NoBackoff
 from redis.connection import Connection, SSLConnection
 from redis.retry import Retry
 
+from topologies.servers.resp import packed
 from topologies.servers.timeouts import DEFAULT_TIMEOUTS, Timeouts
 from topologies.util.tls import client_context, node_context
 
@@ -144,6 +145,13 @@ def take_connection(client: redis.Redis) -> Any:
     return pool.get_connection() if redis.VERSION >= (5, 3) else pool.get_connection("PING")
 
 
+class _Packer:
+    """redis-py's own packer inspects every word in Python first, which takes a quarter of the time of comparing keys."""
+
+    def pack(self, *words: str | bytes | int) -> list[bytes]:
+        return [packed(*words)]
+
+
 def new_connection(
     address: tuple[str, int],
     username: str,
@@ -156,9 +164,9 @@ def new_connection(
     """Create a single redis-py connection, not yet connected. Replies are text if `decode`, else bytes."""
     host, port = address
     options = client_options(username, password, timeouts, 0, ca)
-    text = {"decode_responses": True, "encoding_errors": "replace"} if decode else {}
+    coding = {"decode_responses": True, "encoding_errors": "replace"} if decode else {"command_packer": _Packer()}
     kind = _encrypted_connection(tls) if options.pop("ssl", False) else _Connection
-    return kind(host=host, port=port, protocol=2, **{**options, **_WITHOUT_NAME}, **text)
+    return kind(host=host, port=port, protocol=2, **{**options, **_WITHOUT_NAME}, **coding)
 
 
 def open_socket(address: tuple[str, int], timeouts: Timeouts, ca: str = "") -> socket.socket:

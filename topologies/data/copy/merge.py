@@ -6,6 +6,7 @@ Each write is conditional, so a key that an application writes meanwhile stays a
 import re
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from itertools import count
@@ -84,7 +85,10 @@ class Merge:
         """Read these keys on both sides, or all that the scratch server has. A key that has expired does not exist."""
         found = Differences()
         for database, target, names in self._steps(scan(self._session) if keys is None else in_batches(keys)):
-            kept, live = fingerprints(self._session.ask, names), fingerprints(_asking(target), names)
+            with ThreadPoolExecutor(1) as pool:  # both servers read at the same time
+                reading = pool.submit(fingerprints, self._session.ask, names)
+                live = fingerprints(_asking(target), names)
+            kept = reading.result()
             doubtful = [key for key in kept if key in live and (kept[key] is None or kept[key] != live[key])]
             changed = [key for key in doubtful if surely_differ(kept[key], live[key])]
             changed += self._find_different(database, target, [key for key in doubtful if key not in changed])
