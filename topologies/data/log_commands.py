@@ -1,5 +1,6 @@
 """Reads the commands of a server's append-only file, with their positions and the keys that they write."""
 
+from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
@@ -16,6 +17,13 @@ Key = tuple[int, bytes]
 FRAMING = (b"SELECT", b"MULTI", b"EXEC")
 WRITE_EVERY_KEY = (b"FLUSHALL", b"FLUSHDB", b"SWAPDB")
 COMMANDS_PER_STEP = 250
+
+
+def by_database(keys: Iterable[Key]) -> dict[int, list[bytes]]:
+    names: dict[int, list[bytes]] = defaultdict(list)
+    for database, name in keys:
+        names[database].append(name)
+    return names
 
 
 @dataclass(frozen=True)

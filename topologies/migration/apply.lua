@@ -2,7 +2,7 @@
 -- cluster, because it takes the keys of one slot only.
 --
 -- The commands run later than at the source, so a key or field that they found there may have expired here. Guards say what the
--- next command depends on (stream_commands.py):
+-- next command depends on (router.py):
 --   KEYS n key ...         the first n of its keys
 --   FIELDS key field ...   these fields of a hash
 -- When one is missing, or the command fails, its keys become stale: they are noted, to be copied again, and deleted, so that the

@@ -9,10 +9,10 @@ from operator import add
 
 from topologies.data.copy.snapshot_requirements import used_databases
 from topologies.data.digest import Comparison, Digest, boundaries_from, compare_copies
+from topologies.data.log_commands import Key, by_database
 from topologies.data.server_digest import UNSHARED_CALL_MS, Ask, DigestReader
 from topologies.migration.identical_keys import sort_keys
 from topologies.migration.server_flow import Flow
-from topologies.migration.stream_commands import Key, by_database
 from topologies.migration.surplus import find_surplus, may_have_surplus
 
 BREATH_SECONDS = 0.5

@@ -24,10 +24,10 @@ from topologies.migration.relay import (
     start_relays,
 )
 from topologies.migration.release import release_source
+from topologies.migration.router import StartAgain
 from topologies.migration.source import Source
 from topologies.migration.source_flows import Flows, Status, Watch
 from topologies.migration.source_server import SourceConnection
-from topologies.migration.stream_commands import StartAgain
 from topologies.migration.target import stack_as_source, stack_as_target
 from topologies.operations.converge.closed_nodes import close_nodes, closed_purposes, telling_what_stays_closed
 from topologies.remedies import Message, Remedy, advised

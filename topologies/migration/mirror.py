@@ -18,6 +18,7 @@ import redis
 from redis.crc import key_slot
 
 from topologies.data.copy.snapshot_requirements import server_fields
+from topologies.data.log_commands import Key, by_database
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
 from topologies.migration.module_obstacles import ask_each
 from topologies.migration.notifications import PROBE, Events, require_notifications
@@ -26,7 +27,6 @@ from topologies.migration.probes import count_calls
 from topologies.migration.relay import LOOPBACK, MIRROR, POLL_SECONDS, Relay, find_relays, start_relays
 from topologies.migration.source import Source
 from topologies.migration.source_server import TIMEOUTS, Login, SourceServer, binary_client, binary_connection
-from topologies.migration.stream_commands import Key, by_database
 from topologies.servers.replies import databases_with_keys, info_fields, slots_in
 from topologies.servers.server_connection import BinaryConnection, Refused
 from topologies.spec.modules import search, time_series

@@ -2,11 +2,11 @@
 
 from redis.crc import key_slot
 
+from topologies.data.log_commands import Key
 from topologies.errors import NotOurs
 from topologies.migration.source import Source
 from topologies.migration.source_server import Login, SourceConnection, SourceServer, binary_connection
 from topologies.migration.source_writes import SourceWrites, source_writes
-from topologies.migration.stream_commands import Key
 from topologies.migration.target import stack_as_source
 from topologies.servers.replies import databases_with_keys, info_fields, slots_in
 from topologies.stack.inventory import Access

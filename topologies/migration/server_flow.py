@@ -19,21 +19,14 @@ from topologies.data.copy.key_values import READ_VALUES, KeyValues
 from topologies.data.copy.module_state import copy_search, read_search, search_problem
 from topologies.data.copy.snapshot_requirements import read_libraries, server_fields
 from topologies.data.copy.target_shards import TargetShards
+from topologies.data.log_commands import Key, by_database
 from topologies.data.scratch_server import ScratchConnection
 from topologies.errors import CheckFailed, Unreachable
 from topologies.migration.relay import FREEZE_MS, Position, Relay, position
+from topologies.migration.router import Router, StartAgain
 from topologies.migration.shard_writer import Checkpoint, ShardWriter, checkpoint_names, oldest
 from topologies.migration.source import engine_in
-from topologies.migration.stream_commands import (
-    EXPIRIES,
-    FLUSHES,
-    Key,
-    Router,
-    StartAgain,
-    by_database,
-    is_change,
-    key_positions,
-)
+from topologies.migration.stream_commands import EXPIRIES, FLUSHES, is_change, key_positions
 from topologies.migration.target import Target
 from topologies.servers.replication_stream import Command, ReplicationStream, StreamGap
 from topologies.servers.replies import info_fields, keys_by_database

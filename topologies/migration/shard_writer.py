@@ -13,8 +13,8 @@ from typing import Any
 import hiredis
 
 from topologies.data.copy.target_shards import PRIMARY_CHANGED, REPLY_BYTES, TargetConnection, TargetMoved, TargetShards
+from topologies.data.log_commands import Key
 from topologies.errors import CheckFailed, ToolkitError
-from topologies.migration.stream_commands import Key
 from topologies.migration.target import Target
 from topologies.servers.connect import new_connection
 from topologies.servers.resp import packed

@@ -14,13 +14,13 @@ from contextlib import contextmanager
 from typing import Any
 
 from topologies.data.copy.snapshot_requirements import server_fields
+from topologies.data.log_commands import Key, by_database
 from topologies.data.server_digest import DigestReader
 from topologies.errors import CheckFailed
 from topologies.migration.probes import count_calls
 from topologies.migration.server_flow import Flow
 from topologies.migration.source_facts import count_expiring_hashes
 from topologies.migration.source_server import Login, SourceServer, binary_connection
-from topologies.migration.stream_commands import Key, by_database
 from topologies.servers.replies import databases_with_keys, info_fields
 from topologies.servers.resp import restore_command
 from topologies.servers.server_connection import BinaryConnection, Refused

@@ -18,13 +18,13 @@ from topologies.migration.key_counts import count_differences
 from topologies.migration.mirror import Mirror
 from topologies.migration.module_obstacles import module_notes
 from topologies.migration.relay import Relay
+from topologies.migration.router import StartAgain
 from topologies.migration.server_flow import Flow
 from topologies.migration.shard_writer import ShardWriter, checkpoint_names
 from topologies.migration.source import Source
 from topologies.migration.source_check import SourceCheck
 from topologies.migration.source_facts import read_facts
 from topologies.migration.source_writes import SourceWrites
-from topologies.migration.stream_commands import StartAgain
 from topologies.migration.surplus import count_surplus, remove_surplus
 from topologies.migration.target import Target
 from topologies.servers.replies import data_memory_bytes, info_fields

@@ -33,8 +33,8 @@ from topologies.data.digest import boundaries_from, compare
 from topologies.data.scratch_content import snapshot_file
 from topologies.data.server_digest import DigestReader
 from topologies.data.snapshot_digest import digest_snapshot
+from topologies.migration.router import StartAgain
 from topologies.migration.source_server import Login
-from topologies.migration.stream_commands import StartAgain
 from topologies.migration.target import source_as_target, stack_as_source, stack_as_target
 from topologies.operations.reshard.move_slots import carry_out
 from topologies.operations.reshard.proposal import propose

@@ -16,10 +16,11 @@ from topologies.health.observing.observation import NodeState, Observation
 from topologies.migration import abandon, cut_over, release, return_risk
 from topologies.migration.record import Record, State
 from topologies.migration.relay import Relay
+from topologies.migration.router import Router
 from topologies.migration.server_flow import Flow
 from topologies.migration.source import Source
 from topologies.migration.source_server import Login, SourceServer
-from topologies.migration.stream_commands import KeyPositions, Router
+from topologies.migration.stream_commands import KeyPositions
 from topologies.migration.target import Target
 from topologies.operations.converge import closed_nodes
 from topologies.servers.closed_for_restore import CHECK, is_given_up

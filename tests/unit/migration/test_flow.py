@@ -7,9 +7,11 @@ from unittest.mock import MagicMock
 import pytest
 
 from topologies.data.copy.target_shards import TargetShards
+from topologies.data.log_commands import Key
+from topologies.migration.router import Router
 from topologies.migration.server_flow import Flow
 from topologies.migration.shard_writer import Checkpoint
-from topologies.migration.stream_commands import Key, KeyPositions, Router
+from topologies.migration.stream_commands import KeyPositions
 
 
 @pytest.mark.parametrize("answered_by", ["commit", "finish"])

@@ -5,7 +5,8 @@ import pytest
 
 from topologies.data.copy.target_shards import TargetShards
 from topologies.errors import CheckFailed
-from topologies.migration.stream_commands import KeyPositions, Router, StartAgain, key_positions
+from topologies.migration.router import Router, StartAgain
+from topologies.migration.stream_commands import KeyPositions, key_positions
 from topologies.servers.resp import packed
 
 HALVES = TargetShards(("a", "b"), {slot: "a" if slot < 8192 else "b" for slot in range(16384)})
