@@ -14,6 +14,7 @@ COMPONENT_TYPE = "redis:topology:Topology"
 """Part of the URN of every resource below it: a type per topology would replace everything when the topology changes."""
 FILES_TYPE = "pulumi-python:dynamic/redis:Files"
 CONTAINER_TYPE = "docker:index/container:Container"
+LEFT_OUT = "nodes_of_next_topology"
 
 
 def read_outputs(path: Path) -> dict[str, dict[str, Any]]:
@@ -57,7 +58,7 @@ def stacks_in_state(exported: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
         outputs = revealed(resource.get("outputs") or {})
         children = [child for child in resources if child.get("parent") == resource["urn"]]
         if _is_stack(outputs):
-            outputs["inventory"] = _with_new_nodes(outputs["inventory"], children)
+            outputs |= _new_nodes(outputs["inventory"], children)
         else:
             outputs = _planned_outputs(children)
         if outputs:
@@ -82,24 +83,27 @@ def _planned_outputs(children: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
     return {"inventory": inventory, "credentials": revealed(credentials["outputs"]["passwords"])}
 
 
-def _with_new_nodes(inventory: dict[str, Any], children: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
-    """Add the nodes that an update has created before it failed, or while it still runs. They may serve slots already.
+def _new_nodes(inventory: dict[str, Any], children: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
+    """The outputs for the nodes that an update has created before it failed, or while it still runs.
 
-    All else stays as the last successful update has left it. So a change of the topology adds no nodes, which would not fit that.
+    They may serve slots already, so they join the inventory, in which all else stays as the last successful update has left it.
+    The nodes of another topology would not fit that, so `LEFT_OUT` only names them.
     """
     files = _files_with_inventory(children)
     if files is None:
-        return inventory
+        return {}
     planned = json.loads(files["inventory_json"])
     created = [child.get("inputs", {}).get("name") for child in children if child["type"] == CONTAINER_TYPE]
     known = {node["name"] for node in inventory["nodes"]}
     new = [node for node in planned["nodes"] if node["name"] not in known and node["container"] in created]
-    if not new or planned["topology"] != inventory["topology"]:
-        return inventory
+    if not new:
+        return {}
+    if planned["topology"] != inventory["topology"]:
+        return {LEFT_OUT: [node["name"] for node in new]}
     spec = inventory["spec"]
     if spec.get("hosts"):  # a new node may be on a new host
         spec = {**spec, "hosts": {**planned["spec"]["hosts"], **spec["hosts"]}}
-    return {**inventory, "nodes": [*inventory["nodes"], *new], "spec": spec}
+    return {"inventory": {**inventory, "nodes": [*inventory["nodes"], *new], "spec": spec}}
 
 
 def _files_with_inventory(children: Sequence[Mapping[str, Any]]) -> dict[str, Any] | None:

@@ -7,7 +7,15 @@ from typing import Any
 import pytest
 
 from topologies.errors import InvalidInput, UsageError
-from topologies.stack.program_state import COMPONENT_TYPE, choose, read_outputs, stacks_in_state
+from topologies.stack.program_state import (
+    COMPONENT_TYPE,
+    CONTAINER_TYPE,
+    FILES_TYPE,
+    LEFT_OUT,
+    choose,
+    read_outputs,
+    stacks_in_state,
+)
 
 INVENTORY = {"stack": "shop-dev-cache", "topology": "cluster"}
 STACK = {"inventory": INVENTORY, "credentials": {"app": "secret"}}
@@ -60,3 +68,21 @@ def test_a_stack_is_named_in_full_or_as_in_the_program_and_the_only_one_not_at_a
 
 def test_a_name_that_docker_does_not_allow_is_that_of_the_program_all_the_same() -> None:
     assert choose("cache.v1", {"shop-dev-cache-v1-4dc1ae": {"component": "cache.v1"}, "shop-dev-queue": {}}).endswith("4dc1ae")
+
+
+@pytest.mark.parametrize(
+    ("topology", "shown", "left_out"), [("replication", ["node-1", "node-2"], None), ("sentinel", ["node-1"], ["node-2"])]
+)
+def test_a_node_of_an_unfinished_update_is_shown_or_named(topology, shown, left_out) -> None:
+    nodes = [{"name": name, "container": f"redis-shop-{name}"} for name in ("node-1", "node-2", "node-3")]
+    deployed = {"stack": "shop", "topology": "replication", "nodes": nodes[:1], "spec": {}}
+    planned = {**deployed, "topology": topology, "nodes": nodes}
+    urn = f"urn:pulumi:dev::shop::{COMPONENT_TYPE}::cache"
+    resources = [
+        {"urn": urn, "type": COMPONENT_TYPE, "outputs": {"inventory": deployed, "credentials": {}}},
+        {"parent": urn, "type": FILES_TYPE, "inputs": {"inventory_json": json.dumps(planned)}},
+        {"parent": urn, "type": CONTAINER_TYPE, "inputs": {"name": "redis-shop-node-2"}},
+    ]
+    outputs = stacks_in_state({"deployment": {"resources": resources}})["shop"]
+    assert [node["name"] for node in outputs["inventory"]["nodes"]] == shown
+    assert outputs.get(LEFT_OUT) == left_out
