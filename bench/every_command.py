@@ -66,6 +66,7 @@ from topologies.testing import sandbox
 with sandbox(**{spec!r}) as stack:
     stack.client().ping()
 """
+PLUGIN = "topologies.testing.pytest_plugin"
 SANDBOX_TEST = """
 import pytest
 @pytest.mark.redis_sandbox(**{spec!r})
@@ -126,7 +127,7 @@ def time_sandboxes(installation: Installation, spec: Mapping[str, Any]) -> list[
     programs = {
         "run SPEC -- true": installation.words(f"run {installation.place.spec_file.name} -- true"),
         "Python: sandbox()": [sys.executable, "-P", "-c", SANDBOX_PROGRAM.format(spec=spec)],
-        "pytest: redis_sandbox": [sys.executable, "-P", "-m", "pytest", "test_sandbox.py"],
+        "pytest: redis_sandbox": [sys.executable, "-P", "-m", "pytest", "-p", PLUGIN, "test_sandbox.py"],
     }
     return [at_terminal(installation, name, words) for name, words in programs.items()]
 
@@ -157,7 +158,7 @@ def at_terminal(installation: Installation, command: str, words: Sequence[str]) 
     moments = [time.monotonic()]
     with subprocess.Popen(
         words,
-        env={**installation.environment, "TERM": "xterm", "PAGER": "cat"},
+        env={**installation.environment, "TERM": "screen", "PAGER": "cat"},  # Pulumi waits 5 s for the colours of an xterm
         cwd=installation.place.folder,
         stdin=subprocess.DEVNULL,
         stdout=terminal,
