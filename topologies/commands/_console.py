@@ -46,5 +46,9 @@ class PlainConsole(Console):
                 column.overflow = "fold"
         return shown
 
+    def show_cursor(self, show: bool = True) -> bool:  # noqa: ARG002
+        """Leave the cursor alone. One that a progress bar hides would stay hidden if the command is killed."""
+        return False
+
     def on_broken_pipe(self) -> None:
         raise BrokenPipeError

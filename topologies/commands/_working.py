@@ -17,7 +17,7 @@ def working() -> Iterator[Report]:
     """A moving bar with the elapsed time, on stderr. Lines for the yielded function appear above it."""
     console = make_console(stderr=True)
     console.file = sys.stderr  # The checks of `verify` run in pytest, which replaces `sys.stderr`.
-    if not console.is_terminal:
+    if not console.is_interactive:
         yield console.print
         return
     with Progress(BarColumn(), TimeElapsedColumn(), console=console, transient=True) as bar:
