@@ -1,5 +1,6 @@
 """Brings a stack up, after repairs where an earlier run was interrupted."""
 
+import sys
 from pathlib import Path
 from typing import Annotated
 
@@ -57,4 +58,6 @@ def main(
         raise UsageError("name another spec as an argument", Remedy.UP(None, Blank("FILE"), "--stack", Blank("NAME")))
     else:
         deployment = chosen_deployment(project_of(context, stack), stack, options, may_lose_data=accept_loss)
+    if sys.stderr.isatty():  # the first step of a large stack comes only after seconds
+        print("up: comparing what is declared with what runs", file=sys.stderr)
     return (preview if dry_run else bring_up)(deployment, options, changes, accept_loss)
