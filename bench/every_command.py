@@ -124,8 +124,9 @@ def fill(installation: Installation, shape: Shape) -> None:
 def time_sandboxes(installation: Installation, spec: Mapping[str, Any]) -> list[Timing]:
     """Each starts a sandbox, sends a command and removes it."""
     (installation.place.folder / "test_sandbox.py").write_text(SANDBOX_TEST.format(spec=spec))
+    shards = f"--set shards={spec['shards']}" if "shards" in spec else ""  # a sandbox ignores the number in a file
     programs = {
-        "run SPEC -- true": installation.words(f"run {installation.place.spec_file.name} -- true"),
+        "run SPEC -- true": installation.words(f"run {installation.place.spec_file.name} {shards} -- true"),
         "Python: sandbox()": [sys.executable, "-P", "-c", SANDBOX_PROGRAM.format(spec=spec)],
         "pytest: redis_sandbox": [sys.executable, "-P", "-m", "pytest", "-p", PLUGIN, "test_sandbox.py"],
     }
@@ -140,7 +141,7 @@ def time_component(installation: Installation, spec: Mapping[str, Any]) -> list[
     fields = {name: value for name, value in spec.items() if name != "topology"}
     (folder / "__main__.py").write_text(COMPONENT_PROGRAM.format(component=spec["topology"].title(), fields=fields))
     output_of(["pulumi", "stack", "init", "dev"], installation.environment, folder)
-    up = ["pulumi", "--cwd", str(folder), *UP]
+    up = ["pulumi", "--cwd", str(folder), *UP, "--non-interactive"]  # its live display would wait for this terminal
     steps = {
         "component: first pulumi up": up,
         "component: unchanged pulumi up": up,
@@ -158,7 +159,7 @@ def at_terminal(installation: Installation, command: str, words: Sequence[str]) 
     moments = [time.monotonic()]
     with subprocess.Popen(
         words,
-        env={**installation.environment, "TERM": "screen", "PAGER": "cat"},  # Pulumi waits 5 s for the colours of an xterm
+        env={**installation.environment, "TERM": "xterm", "PAGER": "cat"},
         cwd=installation.place.folder,
         stdin=subprocess.DEVNULL,
         stdout=terminal,
