@@ -22,15 +22,11 @@ _IMPORT = re.compile(r"^ *(?:lazy )?from (topologies[\w.]*) import (\([^)]*\)|[\
 
 
 def bootstrap(module: str, read: str = "sys.stdin.buffer.readline()") -> str:
-    """The Python program that unpacks the code (base64) from the expression `read` and runs `main` of `module`.
-
-    It extracts the archive, because Python compiles each module twice when it imports from one.
-    """
+    """The Python program that unpacks the code (base64) from the expression `read` and runs `main` of `module`."""
     return (
-        "import sys,base64,io,tempfile,pathlib,zipfile;"
-        "code=tempfile.TemporaryDirectory();"
-        f"zipfile.ZipFile(io.BytesIO(base64.b64decode({read}))).extractall(code.name);"
-        "sys.path.insert(0,code.name);sys.dont_write_bytecode=True;"
+        "import sys,base64,tempfile,pathlib;"
+        "code=tempfile.NamedTemporaryFile(suffix='.zip');"
+        f"code.write(base64.b64decode({read}));code.flush();sys.path.insert(0,code.name);"
         f"from {module} import main;main()"
     )
 
