@@ -117,6 +117,9 @@ def test_a_node_with_the_only_copy_stays_until_its_data_is_saved(release, tmp_pa
         written = fill(stack.access(), "key", 100)
         before = stack.container("node-1").id
 
+        stack.configure(passwordless_login="true")
+        stack.up().failed().says("other machines can connect to", "set it back")
+        stack.configure(passwordless_login="false")
         stack.up().ok().says("other machines can still connect to")
         status = stack.script("status").says(f"{OPEN} node-1")
         assert status.code == ExitCode.OK
@@ -125,6 +128,9 @@ def test_a_node_with_the_only_copy_stays_until_its_data_is_saved(release, tmp_pa
         assert stack.container("node-1").id == before, "only `up` replaces a node"
         assert reached(other, stack) == {"node-1"}
 
+        stack.up().ok()
+        assert reached(other, stack) == set()
+        stack.configure(passwordless_login="true")
         stack.up().ok()
         assert reached(other, stack) == set()
         assert lost(stack.access(), written) == []

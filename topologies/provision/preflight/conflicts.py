@@ -9,6 +9,7 @@ from ipaddress import IPv4Network
 from topologies.backup.docker_objects import agent_container, file_server_container
 from topologies.docker.containers.forwarders import renewal
 from topologies.docker.engine.engine_state import NO_LEADER, EngineState, FoundVolume, joined, stack_of
+from topologies.health.observing.open_containers import is_open
 from topologies.plan.config_files import TLS_ARGUMENT
 from topologies.plan.endpoints import planned_endpoints
 from topologies.plan.nodes import (
@@ -23,7 +24,7 @@ from topologies.plan.nodes import (
     is_cluster_node,
 )
 from topologies.plan.redis_conf_parameters import data_node_parameters
-from topologies.provision.preflight.existing_nodes import own_containers
+from topologies.provision.preflight.existing_nodes import leaving_nodes, own_containers
 from topologies.remedies import Advice, Message, Remedy, advised
 from topologies.spec.engine_versions import UNRECORDED_VERSIONS, reads_data_of, release
 from topologies.spec.fields.stack import LOOPBACK
@@ -45,6 +46,7 @@ def problems(plan: Plan, *states: EngineState, own: EngineState | None = None) -
         *_other_kind(plan, state),
         *_inside_ports(plan, state),
         *_encryption(plan, state),
+        *_open_servers(plan, state),
         *_open_forwarders(plan, state),
         *_kept_data(plan, state),
         *_running_data(plan, state),
@@ -221,6 +223,19 @@ def _encryption(plan: Plan, state: EngineState) -> Iterator[str]:
         yield (
             f"tls is {wanted}, but this stack runs with tls: {'off' if wanted == 'required' else before}; use tls: preferred "
             "first, which has both, let your applications change, then set it again"
+        )
+
+
+def _open_servers(plan: Plan, state: EngineState) -> Iterator[Message]:
+    """Refuse a login without a password while other machines can reach a server, which would get it before it is replaced."""
+    if not (plan.spec.passwordless_login and state.is_exposed):
+        return
+    servers = (*(node.container for node in plan.nodes), *(entry.container for entry in planned_endpoints(plan)))
+    leaving = (node.container for node in leaving_nodes(plan, state))
+    if found := [name for name in (*servers, *leaving) if name in state.inspections and is_open(state.inspections[name])]:
+        yield advised(
+            f"passwordless_login is true, but on this Docker engine other machines can connect to {', '.join(found)}",
+            Remedy.UP(plan.stack, when="to keep them out", first="set it back", then="turn it on again"),
         )
 
 

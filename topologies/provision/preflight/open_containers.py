@@ -23,7 +23,7 @@ def with_open_containers(update: Update, clients: Clients, is_deployed: bool) ->
     A command that deploys the same spec again, such as a scheduled `rotate`, promises to replace no node.
     """
     plan = update.plan
-    if not plan.sysctls or plan.spec.passwordless_login:  # without a password, nothing may stay open
+    if not plan.sysctls:
         return update
     (host,) = update.hosts
     staying = tuple(outdated_only_by_exposure(plan, host))
