@@ -6,7 +6,7 @@ from typing import Any
 
 from topologies.data.copy.key_values import LARGE_BYTES, READ_VALUES, STRING, KeyValues
 from topologies.data.copy.snapshot_requirements import used_databases
-from topologies.data.log_commands import Key
+from topologies.data.log_commands import Key, by_database
 from topologies.data.scratch_server import ScratchConnection
 from topologies.data.server_digest import DigestReader
 
@@ -85,7 +85,6 @@ def scan(session: ScratchConnection) -> Iterator[tuple[int, list[bytes]]]:
 
 
 def in_batches(keys: Sequence[Key]) -> Iterator[tuple[int, list[bytes]]]:
-    for database in sorted({database for database, _ in keys}):
-        names = [name for number, name in keys if number == database]
+    for database, names in sorted(by_database(keys).items()):
         for start in range(0, len(names), KEYS_PER_STEP):
             yield database, names[start : start + KEYS_PER_STEP]
