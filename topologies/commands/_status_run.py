@@ -18,8 +18,7 @@ from topologies.commands._log import is_verbose
 from topologies.commands._output import make_console, print_json
 from topologies.commands._working import moving_bar
 from topologies.errors import ExitCode, Unreachable
-from topologies.remedies import Message, Remedy, advised
-from topologies.stack.program_state import LEFT_OUT
+from topologies.remedies import Message
 lazy from topologies.checks.examination import gather_all_facts
 lazy from topologies.commands._status import data, exit_code_of, view
 lazy from topologies.docker.engine.docker_client import docker_client
@@ -58,7 +57,7 @@ def show_status(stack: Stack, as_json: bool, watch: bool, interval: float) -> Ex
         console = None if as_json else make_console()
         facts = gathering.result()
         observation = facts.observation  # it has lags and missing files, too
-        notes = (*_unfinished_change(stack), *facts.notes, *returned.result(), *exposure.result())
+        notes = (*facts.notes, *returned.result(), *exposure.result())
         judged = diagnose(replace(facts, notes=notes))
         if judged.causes:
             require_current_state(stack)  # an older state would be the real cause
@@ -87,14 +86,6 @@ def _hints(stack: Stack, fleet: Fleet, inventory: Inventory) -> tuple[str, ...]:
         *version_notes(inventory.engine.name, inventory.engine.version),
         *filter(None, [authority_warning(inventory, now)]),
     )
-
-
-def _unfinished_change(stack: Stack) -> tuple[Message, ...]:
-    names = stack.outputs().get(LEFT_OUT)
-    if not names:
-        return ()
-    reason = f"a change of the topology has not finished, so commands leave out {', '.join(names)}"
-    return (advised(reason, Remedy.UP(stack, when="unless an update is running")),)
 
 
 def _returned_hosts(stack: Stack, inventory: Inventory) -> tuple[Message, ...]:

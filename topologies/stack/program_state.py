@@ -14,7 +14,8 @@ COMPONENT_TYPE = "redis:topology:Topology"
 """Part of the URN of every resource below it: a type per topology would replace everything when the topology changes."""
 FILES_TYPE = "pulumi-python:dynamic/redis:Files"
 CONTAINER_TYPE = "docker:index/container:Container"
-LEFT_OUT = "nodes_of_next_topology"
+GROWTH = ("standalone", "replication", "sentinel")
+"""Each of these topologies has room for the nodes of those before it."""
 
 
 def read_outputs(path: Path) -> dict[str, dict[str, Any]]:
@@ -87,7 +88,6 @@ def _new_nodes(inventory: dict[str, Any], children: Sequence[Mapping[str, Any]])
     """The outputs for the nodes that an update has created before it failed, or while it still runs.
 
     They may serve slots already, so they join the inventory, in which all else stays as the last successful update has left it.
-    The nodes of another topology would not fit that, so `LEFT_OUT` only names them.
     """
     files = _files_with_inventory(children)
     if files is None:
@@ -95,15 +95,26 @@ def _new_nodes(inventory: dict[str, Any], children: Sequence[Mapping[str, Any]])
     planned = json.loads(files["inventory_json"])
     created = [child.get("inputs", {}).get("name") for child in children if child["type"] == CONTAINER_TYPE]
     known = {node["name"] for node in inventory["nodes"]}
-    new = [node for node in planned["nodes"] if node["name"] not in known and node["container"] in created]
+    unknown = [node for node in planned["nodes"] if node["name"] not in known]
+    new = [node for node in unknown if node["container"] in created]
     if not new:
         return {}
-    if planned["topology"] != inventory["topology"]:
-        return {LEFT_OUT: [node["name"] for node in new]}
+    if planned["topology"] != inventory["topology"] and GROWTH.index(planned["topology"]) > GROWTH.index(inventory["topology"]):
+        inventory, new = _with_topology_of(planned, inventory), unknown  # a part of the sentinels would be no topology
     spec = inventory["spec"]
     if spec.get("hosts"):  # a new node may be on a new host
         spec = {**spec, "hosts": {**planned["spec"]["hosts"], **spec["hosts"]}}
     return {"inventory": {**inventory, "nodes": [*inventory["nodes"], *new], "spec": spec}}
+
+
+def _with_topology_of(planned: Mapping[str, Any], inventory: Mapping[str, Any]) -> dict[str, Any]:
+    shape = ("topology", "replicas", "sentinel")
+    return {
+        **inventory,
+        **{name: planned[name] for name in shape},
+        **{name: {**inventory[name], "sentinel": planned[name]["sentinel"]} for name in ("parameters", "users")},
+        "spec": {**inventory["spec"], **{name: planned["spec"][name] for name in shape}},
+    }
 
 
 def _files_with_inventory(children: Sequence[Mapping[str, Any]]) -> dict[str, Any] | None:

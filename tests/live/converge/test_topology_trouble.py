@@ -339,16 +339,12 @@ def test_nodes_that_were_forgotten_and_not_yet_reset_leave_with_the_next_up(make
     assert lost(stack.access(), ledger) == []
 
 
-def test_commands_show_a_new_node_that_has_made_up_fail(make: Make) -> None:
-    spec = {**CLUSTER, "replicas": 0, "persistence": {"policy": "rdb"}}
-    stack = make(spec)
-    ledger = fill(stack.access(), "kept", 500)
-    stack.write_spec({**spec, "shards": 4})
+def fail_up_at(stack: Stack, node: str) -> None:
+    """Run `up` while a new node cannot write a snapshot. Its last step then fails, or the node does not start."""
 
     def block_snapshots() -> str:
-        """The move of slots then fails at its last step, or the node does not start."""
         try:
-            return "it starts" if stack.container("node-4-1").exec_run(["mkdir", "/data/dump.rdb"]).exit_code else ""
+            return "it starts" if stack.container(node).exec_run(["mkdir", "/data/dump.rdb"]).exit_code else ""
         except APIError as error:
             return str(error)
 
@@ -356,14 +352,49 @@ def test_commands_show_a_new_node_that_has_made_up_fail(make: Make) -> None:
         update = pool.submit(stack.script, "up")
         wait_until("the new node", block_snapshots, JOURNAL_SECONDS, 0.2)
         print(update.result().failed().told())
+
+
+def allow_snapshots(stack: Stack, node: str) -> None:
+    volume = {f"redis-{stack.name}-{node}-data": {"bind": "/data", "mode": "rw"}}
+    engine().containers.run(
+        stack.access().inventory.engine.image, ["/data/dump.rdb"], entrypoint="rmdir", volumes=volume, remove=True
+    )
+
+
+def test_commands_show_a_new_node_that_has_made_up_fail(make: Make) -> None:
+    spec = {**CLUSTER, "replicas": 0, "persistence": {"policy": "rdb"}}
+    stack = make(spec)
+    ledger = fill(stack.access(), "kept", 500)
+    stack.write_spec({**spec, "shards": 4})
+    fail_up_at(stack, "node-4-1")
     print(stack.script("status").failed(ExitCode.MISSED).says("node-4-1").told())
     stack.script("logs", "node-4-1").ok().says("dump.rdb")
     stack.script("backup", "create", "--no-digest").ok().says("about 500 keys")
 
-    volume = {f"redis-{stack.name}-node-4-1-data": {"bind": "/data", "mode": "rw"}}
-    engine().containers.run(
-        stack.access().inventory.engine.image, ["/data/dump.rdb"], entrypoint="rmdir", volumes=volume, remove=True
-    )
+    allow_snapshots(stack, "node-4-1")
     stack.script("up").ok()
     stack.script("status").ok().says("4 shards")
     assert lost(stack.access(), ledger) == []
+
+
+@pytest.mark.parametrize("topology", ["replication", "sentinel"])
+def test_commands_work_with_the_new_nodes_after_a_change_of_topology_has_failed(make: Make, topology: str) -> None:
+    spec = {**SMALL, "persistence": {"policy": "rdb"}}
+    stack = make({**spec, "topology": "standalone"})
+    ledger = fill(stack.access(), "kept", 500)
+    stack.write_spec({**spec, "topology": topology, "replicas": 2})
+    fail_up_at(stack, "node-3")
+    print(stack.script("status").failed(ExitCode.MISSED).says("node-2", "node-3").told())
+    stack.script("logs", "node-3").ok().says("dump.rdb")
+    allow_snapshots(stack, "node-3")
+    wait_until("the replicas", lambda: "" if (seen := stack.script("status")).code == 0 else seen.told(), PATIENCE_SECONDS, 1)
+
+    stack.script("switchover", "--to", "node-2").ok()
+    stack.script("backup", "create").ok().says("500 keys")
+    stack.script("cli", "SET", "later", "1").ok().says("OK")
+    print(stack.script("repair").told())
+    print(stack.script("restore", "--accept-loss").ok().told())
+    stack.script("up").ok()
+    stack.script("status").ok()
+    assert lost(stack.access(), ledger) == []
+    assert stack.script("cli", "EXISTS", "later").ok().output.strip() == "0"

@@ -6,12 +6,14 @@ from typing import Any
 
 import pytest
 
+from tests.program.test_components import plan_of
 from topologies.errors import InvalidInput, UsageError
+from topologies.plan import outputs
+from topologies.stack.inventory import Inventory
 from topologies.stack.program_state import (
     COMPONENT_TYPE,
     CONTAINER_TYPE,
     FILES_TYPE,
-    LEFT_OUT,
     choose,
     read_outputs,
     stacks_in_state,
@@ -71,18 +73,25 @@ def test_a_name_that_docker_does_not_allow_is_that_of_the_program_all_the_same()
 
 
 @pytest.mark.parametrize(
-    ("topology", "shown", "left_out"), [("replication", ["node-1", "node-2"], None), ("sentinel", ["node-1"], ["node-2"])]
+    ("before", "after", "created", "topology", "shown"),
+    [
+        (("replication", 1), ("replication", 3), "node-3", "replication", "node-1 node-2 node-3"),
+        (("standalone", 0), ("replication", 1), "node-2", "replication", "node-1 node-2"),
+        (("standalone", 0), ("sentinel", 1), "node-1", "standalone", "node-1"),
+        (("standalone", 0), ("sentinel", 1), "node-2", "sentinel", "node-1 node-2 sentinel-1 sentinel-2 sentinel-3"),
+        (("replication", 2), ("sentinel", 1), "sentinel-2", "sentinel", "node-1 node-2 node-3 sentinel-1 sentinel-2 sentinel-3"),
+        (("sentinel", 1), ("replication", 2), "node-3", "sentinel", "node-1 node-2 node-3 sentinel-1 sentinel-2 sentinel-3"),
+    ],
 )
-def test_a_node_of_an_unfinished_update_is_shown_or_named(topology, shown, left_out) -> None:
-    nodes = [{"name": name, "container": f"redis-shop-{name}"} for name in ("node-1", "node-2", "node-3")]
-    deployed = {"stack": "shop", "topology": "replication", "nodes": nodes[:1], "spec": {}}
-    planned = {**deployed, "topology": topology, "nodes": nodes}
+def test_commands_get_the_nodes_of_an_unfinished_update_in_a_topology_that_fits(before, after, created, topology, shown):
+    deployed, planned = (outputs.inventory(plan_of(kind, replicas=count), "", "8.8.0") for kind, count in (before, after))
     urn = f"urn:pulumi:dev::shop::{COMPONENT_TYPE}::cache"
     resources = [
         {"urn": urn, "type": COMPONENT_TYPE, "outputs": {"inventory": deployed, "credentials": {}}},
         {"parent": urn, "type": FILES_TYPE, "inputs": {"inventory_json": json.dumps(planned)}},
-        {"parent": urn, "type": CONTAINER_TYPE, "inputs": {"name": "redis-shop-node-2"}},
+        {"parent": urn, "type": CONTAINER_TYPE, "inputs": {"name": f"redis-shop-{created}"}},
     ]
-    outputs = stacks_in_state({"deployment": {"resources": resources}})["shop"]
-    assert [node["name"] for node in outputs["inventory"]["nodes"]] == shown
-    assert outputs.get(LEFT_OUT) == left_out
+    found = Inventory.model_validate(stacks_in_state({"deployment": {"resources": resources}})["shop"]["inventory"])
+    assert sorted(node.name for node in found.nodes) == shown.split()
+    assert found.topology == found.declared.topology == topology
+    assert bool(found.sentinel) == bool(found.users["sentinel"]) == bool(found.parameters["sentinel"]) == bool(found.sentinels)
