@@ -216,12 +216,14 @@ def _endpoint_urls(plan: Plan, login: str, in_network: bool) -> dict[str, Any]:
 
 
 def with_primary(connection: Mapping[str, Any], inventory: Inventory, name: str) -> dict[str, Any]:
-    """The output `connection` of a plain replication or a cluster, with URLs that lead to the node called `name`."""
-    position = [node.name for node in inventory.nodes if not node.is_sentinel].index(name)
-    changed = dict(connection)
+    """The output `connection` with URLs that lead to the node called `name`, which it may not list after a failed update."""
+    node, changed = inventory.node(name), dict(connection)
     for side in changed.keys() & {"inside", "host"}:
-        host, port = changed[side]["startup_nodes" if inventory.topology == "cluster" else "nodes"][position]
-        changed[side] = {**changed[side], "url": f"{changed[side]['url'].rpartition('@')[0]}@{host}:{int(port)}/0"}
+        login = changed[side]["url"].rpartition("@")[0]
+        port = (node.tls_port if login.startswith("rediss:") else node.plain_port) or node.port
+        published = node.host_port if port == node.port else dict(node.published).get(port, port)
+        place = f"{node.address}:{port}" if side == "inside" else f"{inventory.announced_name or node.host}:{published}"
+        changed[side] = {**changed[side], "url": f"{login}@{place}/0"}
     if "plaintext" in changed:
         changed["plaintext"] = with_primary(changed["plaintext"], inventory, name)
     return changed

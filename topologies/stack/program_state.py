@@ -111,9 +111,8 @@ def _with_topology_of(planned: Mapping[str, Any], inventory: Mapping[str, Any]) 
     shape = ("topology", "replicas", "sentinel")
     return {
         **inventory,
-        **{name: planned[name] for name in shape},
-        **{name: {**inventory[name], "sentinel": planned[name]["sentinel"]} for name in ("parameters", "users")},
-        "spec": {**inventory["spec"], **{name: planned["spec"][name] for name in shape}},
+        **{name: planned[name] for name in (*shape, "parameters", "users")},
+        "spec": {**inventory["spec"], **{name: planned["spec"][name] for name in (*shape, "replication")}},
     }
 
 

@@ -11,6 +11,7 @@ from typing import Any
 
 import pytest
 from docker.errors import APIError
+from redis import Redis
 
 from tests.conftest import FIGURE
 from tests.live.faults import roles
@@ -386,13 +387,14 @@ def test_commands_work_with_the_new_nodes_after_a_change_of_topology_has_failed(
     fail_up_at(stack, "node-3")
     print(stack.script("status").failed(ExitCode.MISSED).says("node-2", "node-3").told())
     stack.script("logs", "node-3").ok().says("dump.rdb")
-    allow_snapshots(stack, "node-3")
-    wait_until("the replicas", lambda: "" if (seen := stack.script("status")).code == 0 else seen.told(), PATIENCE_SECONDS, 1)
 
     stack.script("switchover", "--to", "node-2").ok()
+    with Redis.from_url(stack.script("connection", "--url").ok().output.strip()) as client:
+        assert client.role()[0] == b"master"
     stack.script("backup", "create").ok().says("500 keys")
     stack.script("cli", "SET", "later", "1").ok().says("OK")
     print(stack.script("repair").told())
+    allow_snapshots(stack, "node-3")
     print(stack.script("restore", "--accept-loss").ok().told())
     stack.script("up").ok()
     stack.script("status").ok()
