@@ -67,12 +67,9 @@ def main(
 
 def current_connection(stack: Stack, user: str) -> dict[str, Any]:
     """The stack output `connection` for a user, whose URL names a node that can serve a new client now."""
-    connection = stack.connection()
-    has_several_nodes = len(stack.outputs()["inventory"]["nodes"]) > 1  # after a failed update, more than `connection` knows
+    connection, access = stack.connection(), stack.access()
+    has_several_nodes = len(access.inventory.nodes) > 1  # after a failed update, more than `connection` knows
     names_a_node = has_several_nodes and "url" in connection["host"] and "read_url" not in connection["host"]
-    if user == connection["username"] and not names_a_node:
-        return connection
-    access = stack.access()
     password = access.credentials.password(user)
     if names_a_node and (name := _node_for_url(access)):
         connection = with_primary(connection, access.inventory, name)
