@@ -2,11 +2,13 @@
 
 import pytest
 
-from tests.existing import hosts_after
+from tests.existing import hosts_after, inspection_of, labels_of_release_0_7, labels_of_this_release
 from tests.program.test_components import plan_of
+from topologies.docker.containers.revision import is_outdated
 from topologies.provision.preflight import conflicts, open_containers
 from topologies.provision.preflight.open_containers import with_open_containers
 from topologies.provision.preflight.update import Update
+from topologies.provision.resources.backup_agent import agent_description
 
 
 def update_of(before, after, is_deployed=False):
@@ -48,3 +50,13 @@ def test_a_stack_for_other_machines_keeps_its_containers():
     public = {"network": {"address": "192.0.2.7"}, "tls": {"mode": "required"}}
     update = update_of(public, public)
     assert (update.plan.sysctls, update.replaced) == ({}, frozenset())
+
+
+@pytest.mark.parametrize("own_labels", [labels_of_this_release, labels_of_release_0_7])
+@pytest.mark.parametrize("was_closed", [False, True])
+def test_an_open_backup_agent_is_replaced(own_labels, was_closed):
+    plan = plan_of("standalone", backup={"schedule": "0 3 * * *"})
+    old, new = (agent_description(plan, plan.config_volume, is_closed) for is_closed in (was_closed, True))
+    (host,) = hosts_after(plan)
+    host.inspections[old.name] = inspection_of(old, own_labels(plan, old))
+    assert is_outdated(new, host) != was_closed

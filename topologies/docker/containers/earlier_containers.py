@@ -1,15 +1,16 @@
 """Compares a description with a container of release 0.7 or earlier, which has no revision. Pure.
 
-Only the settings that those releases took from a spec are compared. Every further one could be read back in another spelling by
-some engine, and an update of the toolkit would then replace nodes.
+Only the settings that those releases took from a spec are compared, and those that keep other machines out. Every further one
+could be read back in another spelling by some engine, and an update of the toolkit would then replace nodes.
 """
 
 import hashlib
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import Any
 
 from topologies.docker.containers.container_description import ContainerDescription
 from topologies.plan.nodes import LABEL_PREFIX, MODULES_LABEL
+from topologies.util import one_hop
 
 OPTIONS_LABEL = f"{LABEL_PREFIX}.options"
 """On a node: a digest of the spec's labels, its CPU limit and its further sysctls. A node without any of them lacks it."""
@@ -28,7 +29,14 @@ def was_created_from(description: ContainerDescription, inspection: Mapping[str,
         and _has_ports(description, inspection["HostConfig"].get("PortBindings") or {})
         and _has_mounts(description, inspection)
         and _has_kernel_settings(description, inspection)
+        and _is_as_closed(description, config.get("Env") or ())
     )
+
+
+def _is_as_closed(description: ContainerDescription, environment: Collection[str]) -> bool:
+    """Whether an agent keeps other machines out if it has to."""
+    wanted = description.environment.get(one_hop.VARIABLE)
+    return wanted is None or f"{one_hop.VARIABLE}={wanted}" in environment
 
 
 def _has_labels(description: ContainerDescription, labels: Mapping[str, str]) -> bool:
