@@ -154,12 +154,13 @@ def check_a_node_that_is_closed_for_a_restore_refuses_it_also_after_a_restart(st
     assert not any(refusal(access, node.name) for node in nodes)
 
 
-def check_a_rotation_replaces_its_password_and_keeps_its_connections(stack):
+def check_a_rotation_replaces_its_password_and_closes_its_connections(stack):
     former = stack.access()
     with client_of(former) as client:
-        connection = client.client_id()
+        assert client.ping()
         stack.script("rotate", "passwords", "--user", "app", "--grace", "0s").ok()
-        assert client.client_id() == connection
+        with pytest.raises(redis.ConnectionError):
+            client.ping()
     access = stack.access()
     assert all(refusal(former, node.name) and not refusal(access, node.name) for node in access.inventory.nodes)
 
@@ -182,5 +183,5 @@ def test_it_is_turned_on_and_off_at_a_sentinel_stack(make):
     stack = make({"topology": "sentinel", "replicas": 1, "memory": {"maxmemory": "64mb"}})
     check_it_is_turned_on_without_a_restart_at_nodes_and_sentinels(stack)
     check_a_node_that_is_closed_for_a_restore_refuses_it_also_after_a_restart(stack)
-    check_a_rotation_replaces_its_password_and_keeps_its_connections(stack)
+    check_a_rotation_replaces_its_password_and_closes_its_connections(stack)
     check_it_is_turned_off_for_open_connections_too(stack)
