@@ -1,9 +1,11 @@
 """Refusals that no other test meets. Each names a command, and that command does what the refusal promises."""
 
+import re
 import shutil
 import subprocess
 import sys
 import time
+from datetime import datetime
 
 import pytest
 
@@ -58,9 +60,9 @@ def test_a_rotation_that_was_killed_is_finished_before_a_drill(stack, tmp_path):
     with subprocess.Popen(command, cwd=ROOT, env=stack.env, stderr=subprocess.PIPE, text=True) as rotation:
         next(line for line in rotation.stderr if "old passwords are valid until" in line)
         rotation.kill()
-    ends = time.monotonic() + GRACE_SECONDS
     refusal = run_drill(stack, "rotate-passwords", tmp_path).failed().says("another rotation is not finished")
-    time.sleep(max(0, ends - time.monotonic()))
+    named = re.search(r"wait until (.*?) UTC", " ".join(refusal.text.split()))[1]
+    time.sleep(max(0, datetime.fromisoformat(f"{named}Z").timestamp() - time.time()))
     follow(Remedy.ROTATE, refusal, stack.env).ok().says("done")
     assert not any(login.also_valid for login in stack.access().inventory.logins.values())
 

@@ -3,7 +3,7 @@
 import ssl
 from abc import abstractmethod
 from collections.abc import Mapping
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from functools import partial
 
 from topologies.drills import steady_state
@@ -59,7 +59,7 @@ class Rotate(Fault):
 
     def prepare(self) -> None:
         if (rotations := self._stack.rotations()).unfinished:
-            wait = f"wait until {rotations.ends:%Y-%m-%d %H:%M} UTC" if rotations.ends else ""
+            wait = f"wait until {rotations.ends + timedelta(seconds=1):%Y-%m-%d %H:%M:%S} UTC" if rotations.ends else ""
             finish = Remedy.ROTATE(self._stack, "--if-due", first=wait, then="this drill again")
             raise FaultFailed("another rotation is not finished", finish)
         self._copies, self._primaries = self._full_copies(), self._current_primaries()
