@@ -11,7 +11,8 @@ from topologies.errors import InvalidInput
 from topologies.provision.resources import own_passwords
 from topologies.spec.fields.stack import Spec
 from topologies.stack.deployed_spec import VARIABLE
-from topologies.stack.kept import CONVERGENCE_TYPE, CREDENTIALS_TYPE
+from topologies.stack.kept import CONVERGENCE_TYPE
+from topologies.stack.program_state import CREDENTIALS_TYPE
 
 PASSWORD = " p@ss/wörd with spaces "
 STACK = "shop-dev-cache"

@@ -8,8 +8,8 @@ from tests.program.test_component import declare, engine  # noqa: F401 - a fixtu
 from topologies.provision import component
 from topologies.provision.resources import renaming
 from topologies.stack import consent
-from topologies.stack.kept import CONVERGENCE_TYPE, CREDENTIALS_TYPE
-from topologies.stack.program_state import COMPONENT_TYPE
+from topologies.stack.kept import CONVERGENCE_TYPE
+from topologies.stack.program_state import COMPONENT_TYPE, CREDENTIALS_TYPE
 
 ROOT = "urn:pulumi:dev::shop::"
 

@@ -1,7 +1,7 @@
 """Exported Pulumi states with the stack `shop`."""
 
-from topologies.stack.kept import CONVERGENCE_TYPE, CREDENTIALS_TYPE
-from topologies.stack.program_state import COMPONENT_TYPE
+from topologies.stack.kept import CONVERGENCE_TYPE
+from topologies.stack.program_state import COMPONENT_TYPE, CREDENTIALS_TYPE
 from topologies.stack.pulumi_cli.state_file import STACK_TYPE
 
 

@@ -14,6 +14,7 @@ from pydantic import BaseModel
 from topologies.errors import InvalidInput
 from topologies.remedies import Message, Remedy, advised
 from topologies.stack import kept
+from topologies.stack.program_state import CREDENTIALS_TYPE
 from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.stack.stack_config import GENERATED, PROJECT, SPEC_KEY, StackConfig
 
@@ -104,7 +105,7 @@ def take_over(config: StackConfig, home: PulumiStack, check: Callable[[Deployed]
 
 def _deployed(home: PulumiStack, stack: str, exported: Mapping[str, Any]) -> Deployed | None:
     for resource in (exported.get("deployment") or {}).get("resources") or ():
-        if resource["type"] == kept.CREDENTIALS_TYPE:
+        if resource["type"] == CREDENTIALS_TYPE:
             return of_credentials(home, resource.get("inputs") or {})
     return of_record(home, kept.read_record(home, stack))
 

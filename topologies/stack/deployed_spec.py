@@ -12,7 +12,8 @@ from topologies.spec.overrides import apply_overrides
 from topologies.spec.stored import stored_spec
 from topologies.spec.yaml_reader import YamlDocument
 from topologies.stack.earlier_releases import completed
-from topologies.stack.kept import CONVERGENCE_TYPE, CREDENTIALS_TYPE
+from topologies.stack.kept import CONVERGENCE_TYPE
+from topologies.stack.program_state import CREDENTIALS_TYPE
 from topologies.stack.state_resources import State, inputs_of, outputs_of, own_resources
 
 VARIABLE = "REDIS_TOPOLOGIES_AS_DEPLOYED"

@@ -20,12 +20,12 @@ from pydantic import BaseModel
 from topologies.errors import InvalidInput
 from topologies.remedies import Advice, Remedy, advised
 from topologies.spec.host_names import LOCAL_HOST
+from topologies.stack.program_state import CREDENTIALS_TYPE
 from topologies.stack.pulumi_cli.failures import NoStack
 from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.stack.pulumi_cli.stack_tags import read_texts, tag_name, write_text
 from topologies.stack.stack_config import PROJECT, secrets_provider_settings
 
-CREDENTIALS_TYPE = "pulumi-python:dynamic/redis:Credentials"
 CERTIFICATES_TYPE = "pulumi-python:dynamic/redis:Certificates"
 CONVERGENCE_TYPE = "pulumi-python:dynamic/redis:Convergence"
 SECRET_OUTPUTS = {CREDENTIALS_TYPE: ("passwords", "valid"), CERTIFICATES_TYPE: ("authority", "authorities")}

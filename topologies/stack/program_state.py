@@ -8,10 +8,10 @@ from typing import Any
 from topologies.errors import InvalidInput, UsageError
 from topologies.stack.pulumi_cli.state_file import revealed
 from topologies.util.user_files import read_user_json
-lazy from topologies.stack.kept import CREDENTIALS_TYPE
 
 COMPONENT_TYPE = "redis:topology:Topology"
 """Part of the URN of every resource below it: a type per topology would replace everything when the topology changes."""
+CREDENTIALS_TYPE = "pulumi-python:dynamic/redis:Credentials"
 FILES_TYPE = "pulumi-python:dynamic/redis:Files"
 CONTAINER_TYPE = "docker:index/container:Container"
 GROWTH = ("standalone", "replication", "sentinel")
@@ -59,7 +59,7 @@ def stacks_in_state(exported: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
         outputs = revealed(resource.get("outputs") or {})
         children = [child for child in resources if child.get("parent") == resource["urn"]]
         if _is_stack(outputs):
-            outputs |= _new_nodes(outputs["inventory"], children)
+            outputs |= _new_nodes(outputs, children)
         else:
             outputs = _planned_outputs(children)
         if outputs:
@@ -84,27 +84,33 @@ def _planned_outputs(children: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
     return {"inventory": inventory, "credentials": revealed(credentials["outputs"]["passwords"])}
 
 
-def _new_nodes(inventory: dict[str, Any], children: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
+def _new_nodes(outputs: Mapping[str, Any], children: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
     """The outputs for the nodes that an update has created before it failed, or while it still runs.
 
     They may serve slots already, so they join the inventory, in which all else stays as the last successful update has left it.
     """
-    files = _files_with_inventory(children)
-    if files is None:
+    of_update = _planned_outputs(children)
+    if not of_update:
         return {}
-    planned = json.loads(files["inventory_json"])
+    inventory, planned = outputs["inventory"], of_update["inventory"]
     created = [child.get("inputs", {}).get("name") for child in children if child["type"] == CONTAINER_TYPE]
     known = {node["name"] for node in inventory["nodes"]}
     unknown = [node for node in planned["nodes"] if node["name"] not in known]
     new = [node for node in unknown if node["container"] in created]
     if not new:
         return {}
-    if planned["topology"] != inventory["topology"] and GROWTH.index(planned["topology"]) > GROWTH.index(inventory["topology"]):
+    before, after = inventory["topology"], planned["topology"]
+    if (before == "cluster") != (after == "cluster"):  # `up` allows that only when all former nodes are gone
+        return of_update
+    if before != after and GROWTH.index(after) > GROWTH.index(before):
         inventory, new = _with_topology_of(planned, inventory), unknown  # a part of the sentinels would be no topology
     spec = inventory["spec"]
     if spec.get("hosts"):  # a new node may be on a new host
         spec = {**spec, "hosts": {**planned["spec"]["hosts"], **spec["hosts"]}}
-    return {"inventory": {**inventory, "nodes": [*inventory["nodes"], *new], "spec": spec}}
+    return {
+        "inventory": {**inventory, "nodes": [*inventory["nodes"], *new], "spec": spec},
+        "credentials": of_update["credentials"] | outputs["credentials"],
+    }
 
 
 def _with_topology_of(planned: Mapping[str, Any], inventory: Mapping[str, Any]) -> dict[str, Any]:

@@ -10,8 +10,8 @@ from typing import Any
 
 from topologies.stack.earlier_releases import completed
 from topologies.stack.generation import Generation
-from topologies.stack.kept import CONVERGENCE_TYPE, CREDENTIALS_TYPE
-from topologies.stack.program_state import COMPONENT_TYPE
+from topologies.stack.kept import CONVERGENCE_TYPE
+from topologies.stack.program_state import COMPONENT_TYPE, CREDENTIALS_TYPE
 from topologies.stack.pulumi_cli.state_file import STACK_TYPE, revealed
 from topologies.stack.state_resources import (
     Resource,

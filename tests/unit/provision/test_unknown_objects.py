@@ -14,8 +14,8 @@ from topologies.provision.lifecycle.confirmation import Declined
 from topologies.provision.lifecycle.deployed_objects import CONTAINER_TYPE
 from topologies.provision.lifecycle.unknown_objects import clear_unknown, describe_unknown, find_unknown
 from topologies.spec.fields.stack import Spec
-from topologies.stack.kept import CONVERGENCE_TYPE, CREDENTIALS_TYPE
-from topologies.stack.program_state import COMPONENT_TYPE
+from topologies.stack.kept import CONVERGENCE_TYPE
+from topologies.stack.program_state import COMPONENT_TYPE, CREDENTIALS_TYPE
 from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.stack.spec_project import SpecStack
 from topologies.stack.state_resources import prerequisites

@@ -7,6 +7,7 @@ import pytest
 
 from topologies.errors import InvalidInput, ToolkitError
 from topologies.stack import kept
+from topologies.stack.program_state import CREDENTIALS_TYPE
 
 
 class Backend:
@@ -38,7 +39,7 @@ def component(name, on_destroy):
     inventory = {"stack": name, "owner": f"of-{name}", "spec": {"data": {"on_destroy": on_destroy}}}
     passwords = {"passwords": {"ciphertext": ciphertext(name)}}
     return [
-        {"type": kept.CREDENTIALS_TYPE, "parent": name, "inputs": {}, "outputs": passwords},
+        {"type": CREDENTIALS_TYPE, "parent": name, "inputs": {}, "outputs": passwords},
         {"type": kept.CONVERGENCE_TYPE, "parent": name, "outputs": {"inventory": inventory}},
     ]
 

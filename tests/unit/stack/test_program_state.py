@@ -13,6 +13,7 @@ from topologies.stack.inventory import Inventory
 from topologies.stack.program_state import (
     COMPONENT_TYPE,
     CONTAINER_TYPE,
+    CREDENTIALS_TYPE,
     FILES_TYPE,
     choose,
     read_outputs,
@@ -80,6 +81,7 @@ def test_a_name_that_docker_does_not_allow_is_that_of_the_program_all_the_same()
         (("standalone", 0), ("sentinel", 1), "node-1", "standalone", "node-1"),
         (("standalone", 0), ("sentinel", 1), "node-2", "sentinel", "node-1 node-2 sentinel-1 sentinel-2 sentinel-3"),
         (("replication", 2), ("sentinel", 1), "sentinel-2", "sentinel", "node-1 node-2 node-3 sentinel-1 sentinel-2 sentinel-3"),
+        (("cluster", 0), ("standalone", 0), "node-1", "standalone", "node-1"),
         (("sentinel", 1), ("replication", 2), "node-3", "sentinel", "node-1 node-2 node-3 sentinel-1 sentinel-2 sentinel-3"),
     ],
 )
@@ -87,11 +89,14 @@ def test_commands_get_the_nodes_of_an_unfinished_update_in_a_topology_that_fits(
     deployed, planned = (outputs.inventory(plan_of(kind, replicas=count), "", "8.8.0") for kind, count in (before, after))
     urn = f"urn:pulumi:dev::shop::{COMPONENT_TYPE}::cache"
     resources = [
-        {"urn": urn, "type": COMPONENT_TYPE, "outputs": {"inventory": deployed, "credentials": {}}},
-        {"parent": urn, "type": FILES_TYPE, "inputs": {"inventory_json": json.dumps(planned)}},
+        {"urn": urn, "type": COMPONENT_TYPE, "outputs": {"inventory": deployed, "credentials": {"app": "old"}}},
+        {"parent": urn, "type": CREDENTIALS_TYPE, "outputs": {"passwords": {"app": "old", "added": "new"}}},
+        {"parent": urn, "type": FILES_TYPE, "inputs": {"inventory_json": json.dumps(planned), "image": "sha256:1"}},
         {"parent": urn, "type": CONTAINER_TYPE, "inputs": {"name": f"redis-shop-{created}"}},
     ]
-    found = Inventory.model_validate(stacks_in_state({"deployment": {"resources": resources}})["shop"]["inventory"])
+    stack = stacks_in_state({"deployment": {"resources": resources}})["shop"]
+    found = Inventory.model_validate(stack["inventory"])
+    assert ("added" in stack["credentials"]) == (found.nodes != Inventory.model_validate(deployed).nodes)
     assert sorted(node.name for node in found.nodes) == shown.split()
     assert found.topology == found.declared.topology == topology
     assert bool(found.sentinel) == bool(found.users["sentinel"]) == bool(found.parameters["sentinel"]) == bool(found.sentinels)

@@ -11,8 +11,7 @@ from topologies.plan.addresses import addressing
 from topologies.plan.nodes import make_plan
 from topologies.plan.outputs import inventory
 from topologies.spec.fields.stack import Spec
-from topologies.stack.kept import CREDENTIALS_TYPE
-from topologies.stack.program_state import COMPONENT_TYPE, CONTAINER_TYPE, FILES_TYPE
+from topologies.stack.program_state import COMPONENT_TYPE, CONTAINER_TYPE, CREDENTIALS_TYPE, FILES_TYPE
 from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.stack.pulumi_cli.state_file import SECRET, SIGNATURE
 
@@ -56,7 +55,8 @@ def after_failed_update(before, planned, created):
     containers = [node.container for node in planned.nodes if node in before.nodes or node.name in created]
     return [
         {"type": COMPONENT_TYPE, "urn": URN, "outputs": outputs},
-        {"type": FILES_TYPE, "parent": URN, "inputs": {"inventory_json": planned.model_dump_json()}},
+        {"type": CREDENTIALS_TYPE, "parent": URN, "outputs": {"passwords": PASSWORDS}},
+        {"type": FILES_TYPE, "parent": URN, "inputs": {"image": "sha256:1", "inventory_json": planned.model_dump_json()}},
         *({"type": CONTAINER_TYPE, "parent": URN, "inputs": {"name": name}} for name in containers),
     ]
 
@@ -75,8 +75,3 @@ def test_a_new_node_brings_its_new_host(stack_with):
     found = stack_with(after_failed_update(before, planned, {"node-3"})).access().inventory
     assert found.engine_address(planned.node("node-3").docker_host) == f"ssh://{found.node('node-3').docker_host}"
     assert found.declared.hosts.keys() == hosts.keys()
-
-
-def test_sentinels_do_not_join_the_inventory_of_a_plain_replication(stack_with):
-    before, planned = inventory_of("replication"), inventory_of("sentinel")
-    assert stack_with(after_failed_update(before, planned, {"sentinel-1"})).access().inventory.nodes == before.nodes

@@ -17,7 +17,8 @@ from topologies.spec.fields.stack import HostSpec
 from topologies.stack.absent_hosts import absent_hosts
 from topologies.stack.deployed_spec import deployed_spec
 from topologies.stack.generation import Generation
-from topologies.stack.kept import CONVERGENCE_TYPE, CREDENTIALS_TYPE, read_record
+from topologies.stack.kept import CONVERGENCE_TYPE, read_record
+from topologies.stack.program_state import CREDENTIALS_TYPE
 from topologies.stack.pulumi_cli.failures import NoPassphrase, NoStack
 from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.stack.pulumi_cli.state_file import revealed

@@ -15,7 +15,8 @@ from topologies.docker.containers.revival import networks_of
 from topologies.plan.nodes import LABEL_PREFIX
 from topologies.provision.lifecycle.deployed_objects import CONTAINER_TYPE, ON_EVERY_HOST, deployed_objects
 from topologies.stack.absent_hosts import HOST_PROVIDER, name_of, provider_of
-from topologies.stack.kept import CONVERGENCE_TYPE, CREDENTIALS_TYPE
+from topologies.stack.kept import CONVERGENCE_TYPE
+from topologies.stack.program_state import CREDENTIALS_TYPE
 from topologies.stack.state_resources import Resource, State, in_dependency_order, own_resources, resources_in
 
 SHAPE_OF_OUTPUTS = "__pulumi_raw_state_delta"

@@ -8,8 +8,7 @@ from topologies.docker.containers.revival import OWNER_LABEL, Attachment
 from topologies.plan.nodes import LABEL_PREFIX
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.absent_hosts import name_of
-from topologies.stack.kept import CREDENTIALS_TYPE
-from topologies.stack.program_state import COMPONENT_TYPE
+from topologies.stack.program_state import COMPONENT_TYPE, CREDENTIALS_TYPE
 
 Kind = Literal["container", "network", "volume", "image"]
 CONTAINER_TYPE = "docker:index/container:Container"

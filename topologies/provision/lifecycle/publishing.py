@@ -12,10 +12,9 @@ from topologies.docker.state.state_guard import StateGuard
 from topologies.errors import CheckFailed
 from topologies.plan.outputs import with_primary
 from topologies.provision.lifecycle.deployed_objects import PRIMARY_TYPE
-from topologies.provision.lifecycle.recovery import CREDENTIALS_TYPE
 from topologies.stack.generation import Generation
 from topologies.stack.inventory import Inventory
-from topologies.stack.program_state import COMPONENT_TYPE, stacks_in_state
+from topologies.stack.program_state import COMPONENT_TYPE, CREDENTIALS_TYPE, stacks_in_state
 from topologies.stack.pulumi_cli.state_file import SECRET, STACK_TYPE
 from topologies.stack.stack import Stack
 from topologies.stack.state_resources import inputs_of, own_resources

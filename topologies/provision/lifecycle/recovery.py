@@ -29,12 +29,12 @@ from topologies.stack.absent_hosts import (
     provider_of,
     resources_on,
 )
+from topologies.stack.program_state import CREDENTIALS_TYPE
 from topologies.stack.pulumi_cli.processes import end_orphaned_plugins
 from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.stack.stack import Stack
 
 VOLUME_TYPE = "docker:index/volume:Volume"
-CREDENTIALS_TYPE = "pulumi-python:dynamic/redis:Credentials"
 
 Engines = Sequence[docker.DockerClient]
 

@@ -25,7 +25,6 @@ from topologies.provision.lifecycle.confirmation import confirm, describe, has_y
 from topologies.provision.lifecycle.deployment import Deployment, locked
 from topologies.provision.lifecycle.other_owners import namesakes
 from topologies.provision.lifecycle.recovery import (
-    CREDENTIALS_TYPE,
     Engines,
     finish_interrupted,
     remove_helpers,
@@ -44,6 +43,7 @@ from topologies.remedies import Advice, Message, Remedy, advised, joined
 from topologies.servers.node_connections import Fleet
 from topologies.stack import kept
 from topologies.stack.deployed_spec import deployed_spec
+from topologies.stack.program_state import CREDENTIALS_TYPE
 from topologies.stack.pulumi_cli.failures import NoStack
 from topologies.stack.stack import Stack
 from topologies.stack.state_resources import own_resources

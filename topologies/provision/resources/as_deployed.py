@@ -10,7 +10,7 @@ from topologies.spec.fields.monitoring import MonitoringSettings
 from topologies.spec.fields.stack import Spec
 from topologies.stack.deployed_settings import Settings, of_credentials
 from topologies.stack.deployed_spec import deployed_spec, own_changes
-from topologies.stack.kept import CREDENTIALS_TYPE
+from topologies.stack.program_state import CREDENTIALS_TYPE
 from topologies.stack.pulumi_cli.state_file import revealed
 from topologies.stack.state_resources import inputs_of, own_resources
 

@@ -19,6 +19,7 @@ from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack import deployed_settings, kept
 from topologies.stack.deployed_settings import SECRET, Deployed, Settings
 from topologies.stack.deployed_spec import own_changes
+from topologies.stack.program_state import CREDENTIALS_TYPE
 from topologies.stack.pulumi_cli import failure_log
 from topologies.stack.pulumi_cli.failures import NoStack
 from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
@@ -69,7 +70,7 @@ def with_continuity(args: TopologyArgs, settings: Settings | None = None) -> Top
         pulumi.log.warn(f"the volumes that stack {stack} kept when it went down are gone, so it gets new passwords")
     if args.replacement_order:  # an `up` has failed after it created them
         return args
-    has_passwords = kept.CREDENTIALS_TYPE in in_state  # after an interrupted `up` or `down`
+    has_passwords = CREDENTIALS_TYPE in in_state  # after an interrupted `up` or `down`
     if record and args.settings and not has_passwords:
         _require_same_stack(home, args, args.settings.values, record)
     if args.has_kept_data and not (record or has_passwords):

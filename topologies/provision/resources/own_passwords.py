@@ -20,7 +20,8 @@ from topologies.spec.durations import seconds_of
 from topologies.spec.fields.passwords import PasswordSource
 from topologies.spec.fields.stack import Spec
 from topologies.stack.deployed_spec import deployed_spec, own_changes
-from topologies.stack.kept import CONVERGENCE_TYPE, CREDENTIALS_TYPE
+from topologies.stack.kept import CONVERGENCE_TYPE
+from topologies.stack.program_state import CREDENTIALS_TYPE
 from topologies.stack.pulumi_cli.failures import NoPassphrase, NoStack
 from topologies.stack.stack_config import PROJECT
 from topologies.stack.state_resources import State, outputs_of, own_resources

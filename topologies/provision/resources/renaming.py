@@ -16,7 +16,8 @@ import pulumi
 from topologies.errors import InvalidInput
 from topologies.provision.pulumi_errors import as_pulumi_errors
 from topologies.remedies import Message, Remedy, advised
-from topologies.stack.kept import CONVERGENCE_TYPE, CREDENTIALS_TYPE
+from topologies.stack.kept import CONVERGENCE_TYPE
+from topologies.stack.program_state import CREDENTIALS_TYPE
 from topologies.stack.state_resources import Resource
 from topologies.util.waiting import POLL_SECONDS, Deadline
 
