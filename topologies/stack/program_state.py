@@ -87,7 +87,8 @@ def _planned_outputs(children: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
 def _new_nodes(outputs: Mapping[str, Any], children: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
     """The outputs for the nodes that an update has created before it failed, or while it still runs.
 
-    They may serve slots already, so they join the inventory, in which all else stays as the last successful update has left it.
+    They may serve slots already, so they join the inventory of the last successful update. If they belong to a larger topology,
+    that topology comes with them, and so do its parameters and users.
     """
     of_update = _planned_outputs(children)
     if not of_update:

@@ -1,4 +1,4 @@
-"""Rotations of passwords and certificates, treated as faults: no client may notice them."""
+"""Rotations of passwords and certificates, treated as faults: clients must keep working through them."""
 
 import ssl
 from abc import abstractmethod
