@@ -56,8 +56,9 @@ AUTOMATIC_REWRITE = "auto-aof-rewrite-percentage"
 MIN_REPLICAS, NOBODY_HAS = "min-replicas-to-write", 1_000_000
 """A primary requires this many replicas, and so refuses writes, until it is confirmed: after a restart
 (topologies/node/confirm.sh), and during a switchover of a plain replication."""
-AWAITING_MARKS = NOBODY_HAS - 1
-"""The same for the successor of a source, until it knows which slots are half moved (operations/reshard/source_replicas.py)."""
+AWAITING_MARKS = range(NOBODY_HAS - 1, NOBODY_HAS - 1000, -1)
+"""The same for the successor of a source, until it knows which slots are half moved (operations/reshard/source_replicas.py).
+The index is the number of replicas that it required before, so that any later run can set that again."""
 
 STANDBY_LAG_SECONDS = 10
 """Maximum lag of a healthy standby behind the other site."""
@@ -390,13 +391,13 @@ def _ask_node(link: Link, inventory: Inventory, reads_parameters: bool) -> NodeS
         timeout_ms = int(str(parameters.get(NODE_TIMEOUT, "0")))
         my_id, nodes, state = (text(worked(part)) for part in cluster)
         view = cluster_view(my_id, nodes, state, timeout_ms)
-    unconfirmed = str(parameters.get(MIN_REPLICAS, "")) == str(NOBODY_HAS)
+    needed_replicas = int(str(parameters.get(MIN_REPLICAS, "0")))
     server = _without_false_standby(server_info(text(worked(info))), str(parameters.get("masteruser", "")))
     libraries = _ask_libraries(link) if inventory.topology == "cluster" and server.function_libraries else {}
     return NodeState(
         link.node.name,
-        unconfirmed=unconfirmed,
-        awaits_marks=str(parameters.get(MIN_REPLICAS, "")) == str(AWAITING_MARKS),
+        unconfirmed=needed_replicas == NOBODY_HAS,
+        awaits_marks=needed_replicas in AWAITING_MARKS,
         unpromotable=parameters.get(PRIORITY) == "0",
         closed_for=closed_for(title),
         forgets_at_stop=not server.persistence.aof_enabled and parameters.get("save") == "",

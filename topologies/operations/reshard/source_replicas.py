@@ -9,14 +9,18 @@ from collections.abc import Iterable, Mapping
 
 from topologies.health.observing.observation import AWAITING_MARKS, MIN_REPLICAS, declared_min_replicas
 from topologies.health.observing.slots import ClusterSlots
-from topologies.servers.node_connections import Fleet
+from topologies.servers.node_connections import Fleet, Link
+from topologies.servers.replies import pairs, text
+from topologies.stack.inventory import Inventory
 
 
 def hold_replicas(fleet: Fleet, cluster: ClusterSlots, sources: Iterable[str]) -> None:
     """Call it before a slot of these sources is marked."""
     for source in sources:
         for name in cluster.replicas_of(source):
-            _require_replicas(fleet, name, str(AWAITING_MARKS))
+            link = fleet.links[name]
+            link.ensure_ours()
+            link.ask("CONFIG", "SET", MIN_REPLICAS, AWAITING_MARKS[_usually_required(link, cluster.inventory)])
 
 
 def held_nodes(cluster: ClusterSlots) -> list[str]:
@@ -32,16 +36,26 @@ def mark_and_release(fleet: Fleet, cluster: ClusterSlots, successor: str, target
     link.ensure_ours()
     if slots:
         link.ask_all([("CLUSTER", "SETSLOT", slot, "MIGRATING", cluster.node_id(targets[slot])) for slot in slots])
-    _require_replicas(fleet, successor, declared_min_replicas(cluster.inventory))
+    _release(link, cluster.inventory)
     return slots
 
 
 def release_all(fleet: Fleet, cluster: ClusterSlots) -> None:
     """Call it only while no slot is half moved."""
     for name in held_nodes(cluster):
-        _require_replicas(fleet, name, declared_min_replicas(cluster.inventory))
+        _release(fleet.links[name], cluster.inventory)
 
 
-def _require_replicas(fleet: Fleet, name: str, count: str) -> None:
-    fleet.links[name].ensure_ours()
-    fleet.links[name].ask("CONFIG", "SET", MIN_REPLICAS, count)
+def _release(link: Link, inventory: Inventory) -> None:
+    link.ensure_ours()
+    link.ask("CONFIG", "SET", MIN_REPLICAS, _usually_required(link, inventory))
+
+
+def _usually_required(link: Link, inventory: Inventory) -> int:
+    """How many replicas a node requires without a guard. An operator may have set another number than the declared one."""
+    required = int(text(pairs(link.ask("CONFIG", "GET", MIN_REPLICAS))[MIN_REPLICAS]))
+    if required in AWAITING_MARKS:
+        return AWAITING_MARKS.index(required)
+    if required < len(AWAITING_MARKS):
+        return required
+    return int(declared_min_replicas(inventory))  # it has just restarted, and still has the guard of its start
