@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from docker.errors import APIError, NotFound
-from pydantic import BaseModel, Field
+from pydantic import AwareDatetime, BaseModel, Field
 
 from topologies.docker.containers.node_containers import run_script
 from topologies.docker.engine.docker_client import docker_client
@@ -36,14 +36,14 @@ class RaisedAlert(BaseModel):
     labels: dict[str, str]
     annotations: dict[str, str]
     state: str
-    since: datetime = Field(alias="activeAt")
+    since: AwareDatetime = Field(alias="activeAt")
 
 
 class Silence(BaseModel):
     id: str
     matchers: list[dict[str, Any]]
     status: dict[str, str]
-    until: datetime = Field(alias="endsAt")
+    until: AwareDatetime = Field(alias="endsAt")
 
     def is_for(self, stack: str) -> bool:
         return self.status["state"] == "active" and self._value_of("stack") == stack

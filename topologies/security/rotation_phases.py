@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from datetime import datetime, timedelta
 from typing import Any, Literal
 
-from pydantic import BaseModel, ConfigDict, Field, ValidationError
+from pydantic import AwareDatetime, BaseModel, ConfigDict, Field, ValidationError
 
 from topologies.errors import InvalidInput
 from topologies.remedies import Remedy, advised
@@ -34,7 +34,7 @@ class Rotation(_Frozen):
     generation: int = Field(ge=1)
     phase: Phase = "accept"
     grace_seconds: float = 0.0
-    ends: datetime | None = None
+    ends: AwareDatetime | None = None
 
     def advanced(self, now: datetime, grace_in: Phase) -> "Rotation":
         """The next step, or the same while the grace period lasts. Only after `pulumi up` has carried out this one."""

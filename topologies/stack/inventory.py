@@ -4,10 +4,9 @@
 """
 
 from collections.abc import Collection, Mapping
-from datetime import datetime
 from typing import TYPE_CHECKING, Any, Literal, Self
 
-from pydantic import BaseModel, ConfigDict, Field, SecretStr, ValidationError, field_validator
+from pydantic import AwareDatetime, BaseModel, ConfigDict, Field, SecretStr, ValidationError, field_validator
 
 from topologies.errors import InvalidInput, Unreachable, UsageError
 from topologies.remedies import Remedy, advised
@@ -132,7 +131,7 @@ class Login(_Frozen):
     issued: str = ""
     also_valid: frozenset[str] = frozenset()
     retired: frozenset[str] = frozenset()
-    expires: dict[str, datetime] = {}
+    expires: dict[str, AwareDatetime] = {}
 
 
 class Inventory(_Frozen):

@@ -52,14 +52,41 @@ def test_without_docker_the_factory_skips_too(tmp_path):
 
 def test_the_plugin_loads_nothing_while_no_test_uses_it(tmp_path):
     text = """
+import inspect
 import sys
 
 def test_it():
+    for name in ("topologies", "topologies.testing", "topologies.testing.pytest_plugin"):
+        inspect.getmembers(sys.modules[name])  # as freezegun does
     loaded = {name for name in sys.modules if name.partition(".")[0] in ("topologies", "docker", "redis", "pydantic", "yaml")}
     assert loaded == {"topologies", "topologies.testing", "topologies.testing.pytest_plugin"}
 """
     done = run_pytest(tmp_path, text)
     assert "1 passed" in done.stdout, done.stdout
+
+
+def test_every_module_can_be_imported_under_a_frozen_clock():
+    """freezegun replaces the class `datetime`, and resolves lazy imports. pydantic knows only the class that it saw first."""
+    text = """
+import datetime
+import importlib
+import pkgutil
+
+import pydantic
+
+import topologies
+
+class Order(pydantic.BaseModel):
+    placed: datetime.datetime
+
+datetime.datetime = type("FakeDatetime", (datetime.datetime,), {})
+datetime.date = type("FakeDate", (datetime.date,), {})
+for module in pkgutil.walk_packages(topologies.__path__, "topologies."):
+    if not module.name.endswith("__main__"):
+        importlib.import_module(module.name)
+"""
+    done = subprocess.run([sys.executable, "-c", text], capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stderr
 
 
 @pytest.fixture
