@@ -40,15 +40,12 @@ def fill(access: Access, prefix: str) -> None:
     client.close()
 
 
-def lose_everything(stack: Stack) -> Access:
-    """Every container and every data volume of the stack is gone; what comes up again is empty."""
+def lose_everything(stack: Stack) -> None:
+    """Every container and every data volume of the stack is gone, and `up` refuses to start it empty."""
     stack.destroy().ok()
     for name in stack.volumes():
         stack.remove_volume(name)
-    stack.up().ok().says("kept when it went down are gone")
-    access = stack.access()
-    assert contents(access) == {}
-    return access
+    stack.up().failed().says("kept when it went down are gone", f"restore --stack {stack.name} --rebuild")
 
 
 class TestCluster:
@@ -70,8 +67,9 @@ class TestCluster:
         fill(access, "later")
 
         stack.script("restore").failed(64).says("which a restore would replace")
-        access = lose_everything(stack)
-        told = json.loads(stack.script("restore", "--backup", "latest", "--json").ok().output)
+        lose_everything(stack)
+        told = json.loads(stack.script("restore", "--rebuild", "--json").ok().output)
+        access = stack.access()
         assert told["backup"] == manifest["id"]
         assert sum(told["keys"].values()) == len(before)
         assert contents(access) == before
