@@ -131,7 +131,7 @@ keep_replaced_files() {
         verdict=$(verdict_on "$PINNED" "$history")
     else
         learn_reach "${pinned_parent#*@}" "$PEERS"
-        verdict=$(verdict_after_promotion "$PINNED" "$pinned_parent")
+        verdict=$(verdict_after_promotion "$PINNED" "$history" "$pinned_parent")
     fi
     note_verdict "$history" "$verdict"
     keep_pinned_files "$verdict"

@@ -5,6 +5,7 @@
 # HISTORIES/ID          "BYTES WRITTEN OFFSET NOISE": the size of the log; the offset when the files last changed, and at the last sample;
 #                       the bytes of the stream that were no writes just before that change (newer_copy.sh)
 # HISTORIES/ID.samples  the node's role, and then "OFFSET BYTES" for the samples before and after each growth of the present log
+# HISTORIES/ID.parent   with ID.parent.samples, a copy of those two files of the history from which this one branched off (pinned_files.sh)
 # HISTORIES/ID.reached  how much of that history the stack is known to have (lost_writes.sh)
 # HISTORIES/ID.vouched  "BYTES CLAIMS": the size of the log at the first start after that history, and what the title said (start_offset.sh)
 # HISTORIES/ID.covered  exists if the other site has all that this node has of it (standby.sh)

@@ -122,13 +122,14 @@ samples_around() {
     }
 }
 
-# locate_offset FOLDER HISTORY OFFSET SERVER [SAMPLE_OFFSET FINGERPRINT]: prints the first and the last position at which the log may have
+# locate_offset FOLDER SAMPLES OFFSET SERVER [SAMPLE_OFFSET FINGERPRINT]: prints the first and the last position at which the log may have
 # had that offset, and `sampled` if there is a sample after it. False if the log was rewritten since. The last two are from a LOG_TAIL.
+# SAMPLES names the record of that log in HISTORIES.
 locate_offset() {
-    local folder="$1" history="$2" offset="$3" server="$4" tail_offset="${5:-}" fingerprint="${6:-}"
+    local folder="$1" samples="$2" offset="$3" server="$4" tail_offset="${5:-}" fingerprint="${6:-}"
     local first_offset first next_offset next_bytes limit expected last found is_exact=''
     read -r first_offset first next_offset next_bytes <<EOF
-$(samples_around "$history" "$offset")
+$(samples_around "$samples" "$offset")
 EOF
     [ -n "$first" ] || return 1
     limit=${next_bytes:-$(log_bytes "$folder")}

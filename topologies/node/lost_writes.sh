@@ -70,20 +70,21 @@ reach_at() {
     echo "$reach $peer${log_tail:+ $log_tail}"
 }
 
-# locate_branch FOLDER HISTORY: prints the range of the branch in that log, as `locate_offset` does.
+# locate_branch FOLDER HISTORY SAMPLES: prints the range of the branch in that log, as `locate_offset` does.
 locate_branch() {
-    local folder="$1" history="$2" reached precision primary log_tail tail_offset later_bytes fingerprint range first last is_sampled
+    local folder="$1" history="$2" samples="$3" reached precision primary log_tail
+    local tail_offset later_bytes fingerprint range first last is_sampled
     read -r reached precision primary log_tail < "$HISTORIES/$history.reached"
     IFS=/ read -r tail_offset later_bytes fingerprint <<EOF
 $log_tail
 EOF
     if [ "$precision" = exact ] || [ -z "$log_tail" ]; then
-        locate_offset "$folder" "$history" "$reached" "$primary" "$tail_offset" "$fingerprint"
+        locate_offset "$folder" "$samples" "$reached" "$primary" "$tail_offset" "$fingerprint"
         return
     fi
 
     # The primary has restarted. It knows one sample exactly, and how much its log has after that.
-    range=$(locate_offset "$folder" "$history" "$tail_offset" "$primary" "$tail_offset" "$fingerprint") || return 1
+    range=$(locate_offset "$folder" "$samples" "$tail_offset" "$primary" "$tail_offset" "$fingerprint") || return 1
     read -r first last is_sampled <<EOF
 $range
 EOF
@@ -152,7 +153,7 @@ verdict_on() {
         echo covered
         return
     fi
-    if [ "$reached" = "$ENDLESS" ] || [ "$end" -eq 0 ] || ! range=$(locate_branch "$folder" "$history"); then
+    if [ "$reached" = "$ENDLESS" ] || [ "$end" -eq 0 ] || ! range=$(locate_branch "$folder" "$history" "$history"); then
         verdict_by_offsets "$last_write" "$reached"
         return
     fi
@@ -169,20 +170,20 @@ EOF
     fi
 }
 
-# verdict_after_promotion FOLDER PARENT: as `verdict_on`, for the history of a promotion that the stack has not taken over.
+# verdict_after_promotion FOLDER HISTORY PARENT: as `verdict_on`, for the history of a promotion that the stack has not taken over.
 # PARENT is OFFSET@ID, where that history began. The branch is there, unless the stack has left that parent earlier.
 verdict_after_promotion() {
-    local folder="$1" promoted_at="${2%@*}" parent="${2#*@}" reached precision primary range first last
+    local folder="$1" samples="$2.parent" promoted_at="${3%@*}" parent="${3#*@}" reached precision primary range first last
     read -r reached precision primary _ 2>/dev/null < "$HISTORIES/$parent.reached" || return 0
     if [ "$precision" != exact ] || [ "$reached" = "$ENDLESS" ]; then # The stack may have gone on from the promotion.
         return 0
     fi
     [ -e "$folder/$MANIFEST" ] || return 0
-    [ "$HISTORIES/$parent" -nt "$(log_files "$folder" '*.base.*')" ] || return 0 # the samples are of another log
+    [ "$HISTORIES/$samples" -nt "$(log_files "$folder" '*.base.*')" ] || return 0 # the samples are of another log
     if [ "$reached" -ge "$promoted_at" ]; then
-        range=$(locate_offset "$folder" "$parent" "$promoted_at" "$primary") || return 0
+        range=$(locate_offset "$folder" "$samples" "$promoted_at" "$primary") || return 0
     else
-        range=$(locate_branch "$folder" "$parent") || return 0
+        range=$(locate_branch "$folder" "$parent" "$samples") || return 0
     fi
     read -r first last _ <<EOF
 $range

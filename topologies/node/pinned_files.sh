@@ -67,6 +67,16 @@ commit_pin() {
     mv "$PINNED.new" "$PINNED"
 }
 
+# copy_samples_of_parent HISTORY PARENT: a full sync may take the node back to the parent, whose samples are then about another log.
+# Without the copy, as on a full disk, the verdict on these files is unknown.
+copy_samples_of_parent() {
+    local history="$1" parent="${2#*@}" suffix
+    rm -f "$HISTORIES"/*.parent "$HISTORIES"/*.parent.samples
+    for suffix in .samples ''; do
+        cp -p "$HISTORIES/$parent$suffix" "$HISTORIES/$history.parent$suffix" 2>/dev/null
+    done
+}
+
 # adopt_history INFO CONTENT RECEIVED: commits the new links as files of the server's present history.
 adopt_history() {
     local info="$1" content="$2" received="$3" history branch_offset former_history parent=none
@@ -85,6 +95,7 @@ adopt_history() {
                 rm -f "$HISTORIES/$former_history.samples"
             fi
         done
+        copy_samples_of_parent "$history" "$parent"
         publish_promotion "$info" "$parent"
     fi
     commit_pin "$history" "$content" "$received" "$parent"

@@ -229,7 +229,7 @@ def test_a_primary_that_returns_is_judged_by_the_history_from_before_its_crash(r
         (":", "master_replid:old master_repl_offset:9000", "covered"),
         ("write 2", branched_at(1000), "lacking 150 old 95 95"),
         ("write 2", "continues:1000@old", "unknown"),
-        ("touch -d @2000 $HISTORIES/old; new_log 2; review_pin", branched_at(1050), "unknown"),
+        ("touch -d @2000 $HISTORIES/own.parent; new_log 2; review_pin", branched_at(1050), "unknown"),
     ],
     ids=["the primary has gone on", "no write", "another replica was promoted", "an estimate", "a rewrite"],
 )
@@ -239,6 +239,21 @@ def test_a_promotion_that_the_stack_does_not_know_is_judged_by_its_parent(run, m
     run(f'touch -d @1000 "$DATA"/appendonlydir/*.rdb; review_pin; {meanwhile}; new_log 3', AOF="yes", INFO=promoted)
     run("review_pin", AOF="yes", INFO=AFTER, PRIMARY=primary)
     assert verdicts(tmp_path) == [expected]
+
+
+@pytest.mark.parametrize("offset", [1050, 9000], ids=["an idle primary", "a busy primary"])
+@pytest.mark.parametrize(("writes", "expected"), [(0, "covered"), (2, "lacking 100 old 145 145")])
+@pytest.mark.parametrize("new_writes", [0, 9], ids=["a shorter log", "a longer log"])
+def test_a_promoted_node_that_returns_to_its_primary_is_not_judged_by_samples_of_its_new_log(
+    run, offset, writes, expected, new_writes, tmp_path
+) -> None:
+    promoted = f"{BEFORE.replace(':old', ':own')} master_replid2:old second_repl_offset:1051"
+    run("new_log 1; write 1; review_pin; sample old 1000; write 1; sample old 1050", AOF="yes", INFO=REPLICA)
+    run(f'touch -d @1000 "$DATA"/appendonlydir/*.rdb; review_pin; write {writes}', AOF="yes", INFO=promoted)
+    primary = f"master_replid:old master_repl_offset:{offset}"
+    run(f"new_log 1; write {new_writes}; sample old {offset}; review_pin", AOF="yes", INFO=REPLICA, PRIMARY=primary)
+    assert verdicts(tmp_path) == [expected]
+    assert list((tmp_path / "histories").glob("*.parent*")) == []
 
 
 def test_a_promoted_replica_whose_only_follower_restarts_keeps_no_files(run, tmp_path: Path) -> None:
