@@ -154,6 +154,16 @@ def engine() -> docker.DockerClient:
     return docker_client(LOCAL_HOST)
 
 
+def container_output(image: str, command: Sequence[str], **options: Any) -> bytes:
+    """Run a container to its end. docker-py's own way follows the log, which may end before the last output has reached it."""
+    container = engine().containers.run(image, command, detach=True, **options)
+    try:
+        assert container.wait()["StatusCode"] == 0, container.logs()
+        return container.logs(stderr=False)
+    finally:
+        container.remove(force=True, v=True)
+
+
 def build_image(name: str) -> None:
     """Build `client`, `redis-8.8`, … unless the engine has it, so that this does not count against a command's time limit."""
     for image in images_of(name):

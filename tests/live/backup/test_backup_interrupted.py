@@ -13,7 +13,7 @@ import redis
 from tests.live.backup.test_backup import jobs, listed, made
 from tests.live.contents import contents
 from tests.live.faults import kill_servers
-from tests.live.harness import ROOT, Result, Stack, engine, run, throw_away_stack
+from tests.live.harness import ROOT, Result, Stack, container_output, run, throw_away_stack
 from tests.live.ledger import fill, lost
 from tests.live.rest import rest_server
 from tests.waiting import wait_until
@@ -310,7 +310,7 @@ def staged_bytes(stack: Stack) -> int:
     """How much of a file has come that a restore writes beside the old ones of the first node."""
     script = f"du -sb /data/{NEW_FILES} 2>/dev/null || echo 0"
     mounts = {f"redis-{stack.name}-node-1-data": {"bind": "/data", "mode": "ro"}}
-    told: Any = engine().containers.run(  # the node's user cannot read the file before it is complete
-        CLIENT_IMAGE, ["-c", script], entrypoint="sh", user="0:0", network_mode="none", remove=True, volumes=mounts
+    told = container_output(  # the node's user cannot read the file before it is complete
+        CLIENT_IMAGE, ["-c", script], entrypoint="sh", user="0:0", network_mode="none", volumes=mounts
     )
     return int(told.split()[0])

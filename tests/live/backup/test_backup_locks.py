@@ -10,7 +10,7 @@ import pytest
 
 from tests.live.backup.test_backup import jobs, listed, made
 from tests.live.backup.test_backup_interrupted import STANDALONE, begin, saving, slow_snapshots
-from tests.live.harness import Stack, engine, throw_away_stack
+from tests.live.harness import Stack, container_output, engine, throw_away_stack
 from tests.live.ledger import fill, lost
 from tests.live.rest import USER, RestServer, rest_server
 from tests.waiting import wait_until
@@ -61,8 +61,8 @@ def locks(stack: Stack, server: RestServer | None) -> list[str]:
         environment |= {"RESTIC_REPOSITORY": server.place, "RESTIC_CACERT": f"{HOME}/{CA_FILE}", **login}
     else:
         mounts.append(f"{repository_volume(stack.name)}:{LOCAL}")
-    told: bytes = engine().containers.run(
-        CLIENT_IMAGE, ["list", "locks", "--no-lock", "--no-cache", "--quiet"], entrypoint="restic", remove=True,
+    told = container_output(
+        CLIENT_IMAGE, ["list", "locks", "--no-lock", "--no-cache", "--quiet"], entrypoint="restic",
         network_mode="host", user="0:0", volumes=mounts, environment=environment,
     )  # fmt: skip
     return told.decode().split()

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from tests.live.harness import engine
+from tests.live.harness import container_output
 from topologies.backup.docker_objects import HOME, LOCAL, home_volume, repository_volume
 from topologies.backup.repository.key_file import SCRYPT
 from topologies.plan.nodes import CLIENT_IMAGE
@@ -14,9 +14,7 @@ RESTIC = f"restic --repo {LOCAL} --password-file {HOME}/password --no-cache --qu
 
 def beside_repository(stack, script):
     mounts = [f"{home_volume(stack.name)}:{HOME}", f"{repository_volume(stack.name)}:{LOCAL}"]
-    return engine().containers.run(
-        CLIENT_IMAGE, ["-ec", script], entrypoint="sh", remove=True, network_mode="none", user="0:0", volumes=mounts
-    )
+    return container_output(CLIENT_IMAGE, ["-ec", script], entrypoint="sh", network_mode="none", user="0:0", volumes=mounts)
 
 
 @pytest.mark.parametrize("password", [None, "ab" * 32], ids=["generated", "of the user"])

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.live.harness import engine
+from tests.live.harness import container_output
 from topologies.plan.nodes import CLIENT_IMAGE
 
 pytestmark = pytest.mark.live
@@ -15,5 +15,5 @@ restic --no-cache -r repository --password-file plain cat config
 
 
 def test_restic_skips_the_mark_in_its_password_file():
-    output = engine().containers.run(CLIENT_IMAGE, ["-ec", SCRIPT], entrypoint="sh", network_mode="none", remove=True)
+    output = container_output(CLIENT_IMAGE, ["-ec", SCRIPT], entrypoint="sh", network_mode="none")
     assert b"chunker_polynomial" in output

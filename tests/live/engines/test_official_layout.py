@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from tests.live.harness import engine, run
+from tests.live.harness import container_output, engine, run
 from tests.live.ledger import fill, lost, wait_until_durable
 from tests.live.official_layout import local_stand_in
 from tests.live.outages import Outages
@@ -30,7 +30,7 @@ def official(request, tmp_path_factory):
     """The section `engine` of a spec."""
     name, version = request.param
     with local_stand_in(tmp_path_factory.mktemp("official"), name, version) as image:
-        found = engine().containers.run(image, ["-c", "%a %u", "/data"], entrypoint="stat", network_mode="none", remove=True)
+        found = container_output(image, ["-c", "%a %u", "/data"], entrypoint="stat", network_mode="none")
         assert found.decode().split() == [MODES[name], "999"]
         yield {"name": name, "version": version, "image": image}
 
