@@ -19,7 +19,8 @@ SECONDS = 60
 def client_of(stack, name="url", **options):
     connection = stack.outputs()["connection"]
     trust = {"ssl_ca_data": connection["ca"], "ssl_check_hostname": True} if "ca" in connection else {}
-    options = {"socket_timeout": SECONDS, "decode_responses": True, "retry": Retry(NoBackoff(), 0), **trust, **options}
+    timeouts = {"socket_timeout": SECONDS, "socket_connect_timeout": SECONDS}
+    options = {**timeouts, "decode_responses": True, "retry": Retry(NoBackoff(), 0), **trust, **options}
     return redis.Redis.from_url(connection["host"][name], **options)
 
 
