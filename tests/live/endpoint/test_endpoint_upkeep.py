@@ -3,6 +3,7 @@
 import json
 
 import pytest
+import redis
 
 from tests.live.endpoint.plain_clients import SECONDS, client_of, undisturbed_subscriber
 from tests.live.harness import deployed_stack, module_stack
@@ -16,12 +17,23 @@ SPEC = {**SMALL, "topology": "replication", "replicas": 1, "tls": "required", "e
 stack = module_stack(deployed_stack, "endpoint", SPEC)
 
 
-def test_new_passwords_and_a_new_authority_close_no_connection(stack):
-    with undisturbed_subscriber(stack):
+def test_a_revoked_password_loses_its_connection_through_the_endpoint(stack):
+    with client_of(stack, single_connection_client=True) as connected:
+        assert connected.ping()
         stack.script("rotate", "passwords", "--grace", "0s").ok()
+        with pytest.raises(redis.ConnectionError):
+            connected.ping()
+        with pytest.raises(redis.AuthenticationError):
+            connected.ping()
+    stack.script("switchover").ok()  # the endpoint has to log in again
+    assert client_of(stack).set("after-new-passwords", 1)
+
+
+def test_a_new_authority_closes_no_connection(stack):
+    with undisturbed_subscriber(stack):
         stack.script("rotate", "ca", "--grace", "0s").ok()
-    stack.script("switchover").ok()  # the endpoint has to log in again, and to trust the new certificates
-    assert client_of(stack).set("after-the-rotation", 1)
+    stack.script("switchover").ok()  # the endpoint has to trust the new certificates
+    assert client_of(stack).set("after-a-new-authority", 1)
 
 
 def test_the_url_leads_to_the_restored_data(stack):
