@@ -96,6 +96,16 @@ def live_through_a_night(stack: Stack) -> list[str]:
     ]
 
 
+def wait_for_a_scheduled_backup(stack: Stack) -> None:
+    """One that was due during the crash or the flood has failed, and the next one is two minutes away."""
+
+    def missing() -> str:
+        log = as_user(stack, "carol", "logs", "backup-agent", "--since", "1h").ok().output
+        return "" if "created backup" in log else log
+
+    wait_until("a scheduled backup", missing, 2 * SECONDS, 5)
+
+
 def screen_with(stack: Stack, story: list[str]) -> list[str]:
     shown = as_user(stack, "carol", "events")
     print(shown.output)
@@ -139,9 +149,9 @@ def test_on_one_host_and_after_down(tmp_path: Path, pytestconfig: pytest.Config)
     spec = COMMON | {"topology": "sentinel", "replicas": 2, "backup": SCHEDULE}
     with throw_away_stack("story", spec, tmp_path, pytestconfig) as stack:
         story = live_through_a_night(stack)
+        wait_for_a_scheduled_backup(stack)
         lines = screen_with(stack, [*story, "scheduled backup"])
         as_user(stack, "carol", "status").says("1 crash and 1 unplanned failover in the last 24 h")
-        as_user(stack, "carol", "logs", "backup-agent", "--since", "1h").ok().says("created backup")
 
         as_user(stack, "alice", "down").ok()
         print(as_user(stack, "carol", "events").ok().says(*story, "down, exit 0").output)
