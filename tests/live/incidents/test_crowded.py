@@ -31,6 +31,7 @@ def test_a_full_primary_is_named_by_every_command_and_not_taken_for_dead(stack, 
     with leak((primary.address, 6379)):
         for command in (("cli", "ROLE"), ("switchover",)):
             assert "--accept-loss" not in stack.script(*command).failed().says("maxclients").text
+        stack.script("backup", "create").failed().says(primary.name, "max number of clients reached")
         (advice,) = json.loads(stack.script("status", "--json").failed().output)["advice"]
         assert "cannot hand over" in advice["when"]
         run(advice["command"].split(), stack.env).ok()

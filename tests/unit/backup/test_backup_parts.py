@@ -112,6 +112,13 @@ def test_two_primaries_of_one_shard_are_no_source() -> None:
         choose_sources(seen, shop, "replica", 10)
 
 
+def test_a_primary_that_refuses_connections_is_not_called_missing() -> None:
+    shop, seen = one_shard()
+    seen["node-1"] = Unreachable("node-1: max number of clients reached")
+    with pytest.raises(CheckFailed, match="none answers: node-1: max number of clients reached"):
+        choose_sources(seen, shop, "replica", 10)
+
+
 CLUSTER_SLOTS = (((0, 5460),), ((5461, 10922),), ((10923, 16383),))
 
 

@@ -10,7 +10,7 @@ from typing import Literal
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
 from topologies.health.observing.observation import cluster_view
 from topologies.operations.reshard.lease import LEASE, is_valid
-from topologies.remedies import Remedy
+from topologies.remedies import Remedy, joined
 from topologies.servers.node_connections import Fleet, Link
 from topologies.servers.replies import Replication, ServerInfo, Slots, info_fields, module_names, server_info, text, uncovered
 from topologies.servers.server_connection import Refused
@@ -101,6 +101,8 @@ def choose_sources(
             _refuse_unreadable_shard(inventory, {node.shard for node in primaries}, reports)
     elif not primaries and any(report.link.is_standby for report in known.values()):
         return (_standby_source(known, inventory, max_lag_seconds),)
+    elif not primaries and (silent := [answer for answer in reports.values() if isinstance(answer, ToolkitError)]):
+        raise CheckFailed("a backup needs one primary, and none answers: ", joined("; ", silent), Remedy.STATUS(inventory.stack))
     elif len(primaries) != 1:
         names = ", ".join(node.name for node in primaries) or "none"
         raise CheckFailed(f"a backup needs one primary, and there are {len(primaries)} ({names})", Remedy.STATUS(inventory.stack))
