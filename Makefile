@@ -13,7 +13,7 @@ unexport PYTHONDONTWRITEBYTECODE
 ENV := source ./env.sh
 SETUP := bash toolchain/setup.sh
 # Tests whose programs cannot be installed are reported as not run.
-EXAMPLES := for step in node api browser compose; do bash toolchain/steps/$$step.sh || echo "$$step      the tests that need it are not run"; done
+EXAMPLES := bash toolchain/steps/packages.sh lint; for step in node api browser compose; do bash toolchain/steps/$$step.sh || echo "$$step      the tests that need it are not run"; done
 MYPY_FOR_CONTAINERS := mypy --python-version 3.13 --follow-imports silent $$(grep -o 'topologies/.*\.py' toolchain/container_modules.toml)
 
 # Two stacks at a time; the tests of a class or file stay in order, because they share a stack.

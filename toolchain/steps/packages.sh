@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs the Debian packages that the other steps need, when their programs are missing.
 #
-# usage: packages.sh [lint]   with lint: what `make check` needs instead, so no Docker
+# usage: packages.sh [lint]   with lint: what `make check` and the tests of the node scripts need instead, so no Docker
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/../lib.sh"
 STEP_NAME=packages
