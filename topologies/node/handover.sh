@@ -16,11 +16,11 @@ own_title() { me CONFIG GET proc-title-template | tail -n 1; }
 mark_stopping() {
     local title
     title=$(own_title)
-    if [ -n "$title" ]; then
-        me CONFIG SET proc-title-template "$title stopping" >/dev/null
-    else
-        say "no handover is possible: the server does not answer, or is at maxclients"
+    if [ -z "$title" ]; then
+        say "no handover is possible while the server does not answer, or is at maxclients"
+        return 1
     fi
+    me CONFIG SET proc-title-template "$title stopping" >/dev/null
 }
 
 is_stopping() {
@@ -119,14 +119,15 @@ in_time() {
 
 # A replica is marked too, and before its role is read: if it is promoted at this instant, it hands over in its turn.
 hand_over() {
-    local deadline began_ms answering='' obstacle
+    local deadline began_ms answering='' obstacle is_marked=yes
     deadline=$(($(seconds) + HANDOVER_SECONDS))
-    mark_stopping
+    mark_stopping || is_marked=''
     finish_switchover "$deadline"
     if [ -z "$PEERS" ] || [ "$TOPOLOGY" = standalone ]; then
         return 0
     fi
     is_primary 127.0.0.1 || return 0
+    [ -n "$is_marked" ] || mark_stopping # it answers again, and its successor must not hand back to it
     if ! in_time "$deadline" is_choice_made; then
         say "no replica became ready in $HANDOVER_SECONDS s: stopping without a successor"
     elif [ -z "$successor" ]; then

@@ -24,6 +24,7 @@ from tests.waiting import wait_until
 from topologies.docker.containers import owned_objects
 from topologies.drills.events import Operation, Start
 from topologies.drills.faults.containers import PURPOSE, StackContainers
+from topologies.drills.faults.heal import nodes_that_stop
 from topologies.drills.faults.network import HAS_RULES
 from topologies.drills.faults.process import signal_server
 from topologies.drills.history import read_history
@@ -203,10 +204,12 @@ def elsewhere(stack: Stack, home: Path) -> Stack:
 def test_heal_starts_a_node_that_docker_was_told_to_stop_before_but_that_ends_only_now(stack: Stack, access: Access) -> None:
     """As after a drill that was killed while it stopped nodes. The primary is frozen, so that it ends after `heal` resumes it."""
     [node] = [node for node in access.inventory.data_nodes if "role:master" in str(Link(access, node).ask("INFO", "replication"))]
-    signal_server(StackContainers(access.inventory), node, "STOP")
+    containers = StackContainers(access.inventory)
+    signal_server(containers, node, "STOP")
+    assert nodes_that_stop(containers) is None
     with ThreadPoolExecutor(1) as pool:
         stopped = pool.submit(engine().api.stop, node.container, timeout=60)
-        time.sleep(1)
+        wait_until("the stop", lambda: "" if nodes_that_stop(containers) == f"{node.name} is still stopping" else "not seen", 5)
         assert not stopped.done()
         heal(stack).ok().says(f"{node.name} was stopped by a signal: resumed")
         stopped.result()

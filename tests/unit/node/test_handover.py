@@ -1,4 +1,4 @@
-"""When a node that stops empties its volume (topologies/node/handover.sh), run in a real shell."""
+"""When a node that stops marks itself and empties its volume (topologies/node/handover.sh), run in a real shell."""
 
 import subprocess
 
@@ -24,3 +24,23 @@ if has_left; then echo left; fi
 """
     ended = subprocess.run(["sh", "-uc", script, str(HANDOVER)], capture_output=True, text=True, check=False, timeout=30)
     assert (ended.stdout, ended.stderr) == ("left\n" if is_empty else "", "")
+
+
+@pytest.mark.parametrize("wakes", ["awake=yes", "finish_switchover() { awake=yes; }"], ids=["at once", "after the first timeout"])
+def test_a_primary_is_marked_once_before_it_chooses_a_successor(wakes: str) -> None:
+    script = f"""
+scripts=${{0%/*}}
+. "$0"
+exec 3>&1
+PEERS=peer TOPOLOGY=replication awake=''
+seconds() {{ echo 0; }}
+say() {{ :; }}
+finish_switchover() {{ :; }}
+is_primary() {{ [ -n "$awake" ]; }}
+me() {{ [ -n "$awake" ] && case $2 in GET) echo title ;; SET) echo "$4" >&3 ;; esac; }}
+in_time() {{ echo chooses && exit; }}
+{wakes}
+hand_over
+"""
+    ended = subprocess.run(["sh", "-uc", script, str(HANDOVER)], capture_output=True, text=True, check=False, timeout=30)
+    assert (ended.stdout, ended.stderr) == ("title stopping\nchooses\n", "")

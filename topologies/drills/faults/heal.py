@@ -4,6 +4,7 @@ from topologies.docker.containers import owned_objects
 from topologies.drills import lock, twin
 from topologies.drills.faults.containers import PURPOSE, StackContainers
 from topologies.drills.faults.endpoints import endpoints_as_nodes
+from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.drills.faults.network import remove_rules
 from topologies.drills.faults.node_loss import create_missing_nodes
 from topologies.drills.faults.process import ensure_all_running, ensure_running, restart_hung_server, resume_server
@@ -11,13 +12,14 @@ from topologies.drills.steady_state import find_problem, is_worth_waiting
 from topologies.health.observing import drill_marks
 from topologies.health.observing.data_work import DataWork
 from topologies.health.observing.observation import Observation, observe_stack
-from topologies.servers.node_connections import Fleet, title_of
 from topologies.stack.inventory import Access, Inventory, NodeEntry
 from topologies.stack.lock import DRILL
 from topologies.stack.stack import locks_of
 from topologies.util.waiting import Deadline
 
 POLL_SECONDS = 0.5
+SAY_IF_STAYING = "grep -qsx finished /tmp/node/watcher || echo staying"
+"""A stop begins with `stop_watcher` of topologies/node/watcher.sh."""
 
 
 def replaced_by_hand(node: NodeEntry, observation: Observation, inventory: Inventory) -> bool:
@@ -71,12 +73,16 @@ def _remove_objects(containers: StackContainers, purpose: str) -> list[str]:
     return [f"{found.kind} {found.name}: removed" for found in removed]
 
 
-def primaries_that_stop(access: Access) -> str | None:
-    """Primaries that still serve, but hand over because Docker is stopping them (marked by topologies/node/handover.sh)."""
-    with Fleet(access, access.inventory.data_nodes) as fleet:
-        titles = fleet.each(title_of)
-    names = [name for name, title in titles.items() if isinstance(title, str) and title.endswith(" stopping")]
-    return f"still stopping: {', '.join(names)}" if names else None
+def nodes_that_stop(containers: StackContainers) -> str | None:
+    """Data nodes that may still serve, although Docker is stopping them. A server that hung at that moment does not know it."""
+
+    def doubt(node: NodeEntry) -> str | None:
+        try:
+            return None if containers.run(node, SAY_IF_STAYING, may_die=True) == "staying" else f"{node.name} is still stopping"
+        except FaultFailed as error:  # it has ended meanwhile
+            return str(error)
+
+    return "; ".join(filter(None, containers.each(containers.inventory.data_nodes, doubt))) or None
 
 
 def wait_until_healed(access: Access, seconds: float) -> str | None:
@@ -86,6 +92,6 @@ def wait_until_healed(access: Access, seconds: float) -> str | None:
     """
     containers, deadline = StackContainers(access.inventory), Deadline("a healthy stack", seconds, POLL_SECONDS)
     work = DataWork()
-    while (problem := find_problem(access) or primaries_that_stop(access)) and is_worth_waiting(access, deadline, work, problem):
+    while (problem := find_problem(access) or nodes_that_stop(containers)) and is_worth_waiting(access, deadline, work, problem):
         ensure_all_running(containers, access.inventory.nodes)
     return problem
