@@ -16,10 +16,7 @@ own_title() { me CONFIG GET proc-title-template | tail -n 1; }
 mark_stopping() {
     local title
     title=$(own_title)
-    if [ -z "$title" ]; then
-        say "no handover is possible while the server does not answer, or is at maxclients"
-        return 1
-    fi
+    [ -n "$title" ] || return 1
     me CONFIG SET proc-title-template "$title stopping" >/dev/null
 }
 
@@ -126,8 +123,11 @@ hand_over() {
     if [ -z "$PEERS" ] || [ "$TOPOLOGY" = standalone ]; then
         return 0
     fi
+    if [ -z "$is_marked" ] && ! mark_stopping; then
+        say "no handover is possible while the server does not answer, or is at maxclients"
+        return 0
+    fi
     is_primary 127.0.0.1 || return 0
-    [ -n "$is_marked" ] || mark_stopping # it answers again, and its successor must not hand back to it
     if ! in_time "$deadline" is_choice_made; then
         say "no replica became ready in $HANDOVER_SECONDS s: stopping without a successor"
     elif [ -z "$successor" ]; then

@@ -27,7 +27,8 @@ if has_left; then echo left; fi
 
 
 @pytest.mark.parametrize("wakes", ["awake=yes", "finish_switchover() { awake=yes; }"], ids=["at once", "after the first timeout"])
-def test_a_primary_is_marked_once_before_it_chooses_a_successor(wakes: str) -> None:
+@pytest.mark.parametrize(("role", "then"), [("primary", "chooses\n"), ("replica", "")], ids=["primary", "replica"])
+def test_a_node_is_marked_once_before_it_acts_on_its_role(wakes: str, role: str, then: str) -> None:
     script = f"""
 scripts=${{0%/*}}
 . "$0"
@@ -36,11 +37,11 @@ PEERS=peer TOPOLOGY=replication awake=''
 seconds() {{ echo 0; }}
 say() {{ :; }}
 finish_switchover() {{ :; }}
-is_primary() {{ [ -n "$awake" ]; }}
+is_primary() {{ [ -n "$awake" ] && [ {role} = primary ]; }}
 me() {{ [ -n "$awake" ] && case $2 in GET) echo title ;; SET) echo "$4" >&3 ;; esac; }}
 in_time() {{ echo chooses && exit; }}
 {wakes}
 hand_over
 """
     ended = subprocess.run(["sh", "-uc", script, str(HANDOVER)], capture_output=True, text=True, check=False, timeout=30)
-    assert (ended.stdout, ended.stderr) == ("title stopping\nchooses\n", "")
+    assert (ended.stdout, ended.stderr) == (f"title stopping\n{then}", "")
