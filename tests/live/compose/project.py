@@ -40,14 +40,18 @@ class Shop:
     def orders(self, service: str, event: str) -> set[str]:
         return set(re.findall(rf"{event} (\d+)", self.user.run("docker", "compose", "logs", service)))
 
+    def stranded_orders(self) -> set[str]:
+        """Jobs that Redis holds, but whose worker was stopped just as it took them (issue 2236 of RQ)."""
+        return set(self.user.run("docker", "compose", "exec", "-T", "web", "python3", "/shop/stranded.py").split())
+
     def await_work(self, is_complete: bool = False) -> None:
-        """Wait until a new job is done and a new page cached; with `is_complete`, also every job that was acknowledged."""
+        """Wait until a new job is done and a new page cached; with `is_complete`, also until no acknowledged job is missing."""
         earlier = self.orders("web", "acknowledged")
 
         def missing() -> str:
             done = self.orders("worker", "fulfilled")
-            if is_complete and earlier - done:
-                return f"{len(earlier - done)} of {len(earlier)} jobs"
+            if is_complete and (lost := earlier - done - self.stranded_orders()):
+                return f"{len(lost)} of {len(earlier)} jobs, the first being number {sorted(earlier).index(min(lost)) + 1}"
             return "" if (done & self.orders("web", "cached")) - earlier else self.type("docker compose logs --tail 5")
 
         wait_until("the application", missing, HANG_SECONDS, 1)
@@ -70,7 +74,7 @@ def running_shop(user: Program, password: str, port: int):
     shutil.copy(conda_program("docker-compose", "docker-compose"), plugins)
     give_to_user(home)
     shop = Shop(replace(user, folder=folder), stack)
-    shop.user.run(f"{home}/venv/bin/pip", "install", "--quiet", "--target", "libraries", "rq==2.6.0")
+    shop.user.run(f"{home}/venv/bin/pip", "install", "--quiet", "--target", "libraries", "rq==3.1.0")
     try:
         shop.type("docker compose up --detach")
         shop.await_work()
