@@ -1,4 +1,7 @@
-"""One owner changes some hot keys; all other instances read them all the time, mostly from their own memory.
+"""One owner changes some hot keys in turn; each other instance reads one of them all the time, mostly from its own memory.
+
+A reader whose key has just changed sends a request, and the failure of that request empties its cache. Because the keys change
+in turn, some reader has its value in memory whenever a fault begins.
 
 Events:
     set   subject: key, value: its version; readers may expect it from the end of this event on
@@ -56,7 +59,7 @@ class HotKeysPlayer(Player):
             self.change(instance)
             return
         memory, hot_keys = instance.state
-        key = instance.random.choice(self.tags[:KEYS])
+        key = self._key(instance.number)
         misses, start = memory.misses, self.now()
         try:
             value = hot_keys.get(key)
@@ -67,17 +70,19 @@ class HotKeysPlayer(Player):
 
     def change(self, instance: Instance) -> None:
         """Write a new version. Every attempt raises the number, so a version that a failover has lost is soon replaced."""
-        if time.monotonic() - self.changed_at < CHANGE_SECONDS:
+        if time.monotonic() - self.changed_at < CHANGE_SECONDS / KEYS:
             return
         self.version, self.changed_at = self.version + 1, time.monotonic()
-        for key in self.tags[:KEYS]:
-            start = self.now()
-            try:
-                instance.state[1].set(key, self.version)
-            except redis.RedisError as error:
-                instance.record_error("set", key, start, error, self.version)
-            else:
-                instance.record("set", key, start, self.version)
+        key, start = self._key(self.version), self.now()
+        try:
+            instance.state[1].set(key, self.version)
+        except redis.RedisError as error:
+            instance.record_error("set", key, start, error, self.version)
+        else:
+            instance.record("set", key, start, self.version)
+
+    def _key(self, number: int) -> str:
+        return self.tags[number % KEYS]
 
 
 def judge(facts: Facts) -> Finding:
