@@ -17,6 +17,7 @@ from topologies.errors import InvalidInput, UsageError
 from topologies.monitoring.alerts import ALERTS
 from topologies.remedies import Message
 from topologies.spec.failover_time import FaultKind
+from topologies.spec.failure_policy import FailurePolicy
 from topologies.spec.objectives import Objectives
 from topologies.stack.inventory import Inventory, Topology
 from topologies.util.plural import plural
@@ -108,6 +109,13 @@ class Drill(_Model):
             return self
         data = {**self.model_dump(exclude={"per_topology"}, exclude_unset=True), **self.per_topology[topology]}
         return _validate(data, f"{self.name} on {topology}")
+
+    def hold_seconds_under(self, policy: FailurePolicy) -> float:
+        """`hold_seconds`, or longer than a cut-off primary may acknowledge writes. Otherwise one that never stops could pass."""
+        judges_isolation = self.kind == "partition" and self.fault.clients_inside and self.limits is None and policy.fails_over
+        if not judges_isolation or policy.isolated_seconds is None:
+            return self.hold_seconds
+        return max(self.hold_seconds, policy.isolated_seconds + 1)
 
     def misfit(self, inventory: Inventory) -> str | Message | None:
         """Why this drill cannot run on a stack, or None if it can."""

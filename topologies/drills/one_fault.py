@@ -32,6 +32,7 @@ class OneFault:
     steady_seconds: float
     recovery_seconds: float
     """How long to wait for writes while the fault is in force."""
+    hold_seconds: float
     check_roles: bool
     """Whether to run another `pulumi up` at the end, which must keep all roles."""
     fault_time: float = 0.0
@@ -68,7 +69,7 @@ class OneFault:
         run.step(self._label, "evidence", self.fault.evidence)
         if self.recovery_seconds:
             run.await_recovery(self.recovery_seconds, after="evidence")
-        run.hold(self.drill.hold_seconds)
+        run.hold(self.hold_seconds)
         if self.drill.then == "takeover":
             self._take_over()
         self._ask_remaining_sentinels()

@@ -204,6 +204,7 @@ class DrillRunner:
                 alerts=ExpectedAlerts(target.access.inventory, self._drill.alerts),
                 steady_seconds=max(self._drill.steady_seconds, 2 * self._load.request_timeout, warm_up_seconds, reach_seconds),
                 recovery_seconds=self._recovery_seconds(target),
+                hold_seconds=self._drill.hold_seconds_under(policy_of(self._access.inventory)),
                 check_roles=request.check_roles and run.number == request.repetitions,
             )
             try:

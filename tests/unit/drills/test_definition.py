@@ -14,6 +14,8 @@ from topologies.drills.load.load_plan import Load
 from topologies.drills.runner import DrillRequest, criteria_of
 from topologies.errors import InvalidInput
 from topologies.paths import PROJECT_FOLDER
+from topologies.spec.failover_time import Timing
+from topologies.spec.failure_policy import FailurePolicy
 from topologies.stack.inventory import Inventory
 
 ALL = {"standalone", "replication", "sentinel", "cluster"}
@@ -76,6 +78,24 @@ def test_the_loss_of_a_zone_takes_one_with_a_primary() -> None:
     for primary in stack.data_nodes:
         targets = choose_targets("zone", Roles(stack, {1: primary.name}), random.Random(1))  # noqa: S311
         assert {node.docker_host for node in targets} == ({"c"} if primary.docker_host == "c" else {"a", "b"})
+
+
+@pytest.mark.parametrize(
+    ("name", "timing", "lag", "seconds"),
+    [
+        ("isolate-primary", Timing("sentinel", down_after=2), 2, 6),
+        ("isolate-primary", Timing("sentinel", down_after=5), 5, 8),
+        ("isolate-primary", Timing("sentinel", down_after=5), 20, 23),
+        ("isolate-primary", Timing("sentinel", down_after=5), None, 6),
+        ("isolate-primary", Timing("cluster", node_timeout=5), None, 9),
+        ("isolate-primary", Timing("replication"), 20, 2),
+        ("split-replicas", Timing("sentinel", down_after=5), 20, 6),
+        ("mute-primary", Timing("sentinel", down_after=5), 20, 1),
+    ],
+)
+def test_a_primary_stays_cut_off_until_it_could_miss_its_limit(name, timing, lag, seconds):
+    policy = FailurePolicy(timing, replicas=2, aof=True, fsync="everysec", lag=lag)
+    assert catalogue()[name].on_topology(timing.topology).hold_seconds_under(policy) == seconds
 
 
 DRILL = """

@@ -3,7 +3,7 @@ description: A primary and a few clients on one side of the network, everybody e
 topologies: [replication, sentinel, cluster]
 fault: {do: isolate, target: primary, clients_inside: true}
 alerts: [RedisFailover]
-hold_seconds: 2
+hold_seconds: 2   # at least; the fault outlasts the time for which the primary may acknowledge writes
 per_topology:
   replication: {alerts: []}   # nobody takes over by itself
-  sentinel: {hold_seconds: 6}   # so long that the lag limit must have stopped the old primary
+  sentinel: {hold_seconds: 6}
