@@ -12,6 +12,7 @@ from tests.live.following import advised_line
 from tests.live.harness import build_image, engine, fresh_name
 from tests.live.laptop import NOT_SHARED, laptop_engine
 from tests.live.new_user import follow_tutorial, give_to_user, new_user, wheel_of
+from topologies.docker.engine.location import is_in_container
 from topologies.remedies import Remedy
 
 pytestmark = pytest.mark.full
@@ -69,9 +70,10 @@ def test_a_folder_that_the_virtual_machine_does_not_see_is_refused(user):
     command(user, "init", stack)
     with tempfile.TemporaryDirectory(dir=NOT_SHARED) as hidden:
         give_to_user(Path(hidden))
-        for folder in (hidden, NOT_SHARED):
+        cause = "runs in a container" if is_in_container() else "virtual machine"  # the tests themselves may run in one
+        for folder, words in ((hidden, "virtual machine"), (NOT_SHARED, cause)):
             refusal = user.attempt("redis-topologies", "up", f"{stack}.yaml", "--dry-run", "--set", f"data.folder={folder}")
-            assert refusal.returncode == 65 and "virtual machine" in refusal.stderr
+            assert refusal.returncode == 65 and words in refusal.stderr
         command(user, "up", f"{stack}.yaml", "--set", f"backup.repository={hidden}", "--set", "backup.schedule=never")
         assert "does not see it" in user.attempt("redis-topologies", "backup", "create", "--stack", stack).stderr
     command(user, "up", "--stack", stack, "--set", f"backup.repository={user.folder}/backups")

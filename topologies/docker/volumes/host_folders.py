@@ -11,7 +11,7 @@ from typing import Any
 from topologies.docker.containers import owned_objects
 from topologies.docker.containers.container import ROOT, ContainerDescription, FolderMissing, Mount, run_container
 from topologies.docker.engine.docker_client import docker_client
-from topologies.docker.engine.location import is_engine_remote
+from topologies.docker.engine.location import is_engine_remote, is_in_container
 from topologies.docker.engine.virtual_machine import runs_in_vm
 from topologies.docker.images.image_facts import NO_STACK
 from topologies.docker.images.provide import to_stderr
@@ -20,7 +20,6 @@ from topologies.spec.host_names import LOCAL_HOST
 
 PURPOSE = "folder-reader"
 MOUNTED_AT = "/folder"
-IN_A_CONTAINER = Path("/.dockerenv")
 WORKSPACE_VARIABLES = ("GITHUB_WORKSPACE", "CI_PROJECT_DIR", "WORKSPACE")
 """Those of GitHub, GitLab and Jenkins."""
 
@@ -59,7 +58,7 @@ def require_shared_folder(folder: str, field: str, image: str) -> None:
     There it only gets a warning, if it looks like a folder of the job's workspace.
     """
     path = Path(folder)
-    if not runs_in_vm() or (IN_A_CONTAINER.exists() and not path.exists()):
+    if not runs_in_vm() or (is_in_container() and not path.exists()):
         _warn_of_workspace(path, field, image)
         return
     remedy = "use a folder that Docker shares, such as one in your home folder, or add this one to its file sharing"
@@ -78,7 +77,7 @@ def require_shared_folder(folder: str, field: str, image: str) -> None:
 
 def _has_own_files() -> bool:
     """Whether this process has other files than the engine. A container has, even if it shares the engine's network."""
-    return IN_A_CONTAINER.exists() or is_engine_remote()
+    return is_in_container() or is_engine_remote()
 
 
 def _warn_of_workspace(path: Path, field: str, image: str) -> None:
@@ -94,7 +93,7 @@ def _warn_of_workspace(path: Path, field: str, image: str) -> None:
 
 def _workspaces() -> list[Path]:
     folders = [Path(os.environ[name]) for name in WORKSPACE_VARIABLES if os.environ.get(name)]
-    if IN_A_CONTAINER.exists() and Path.cwd() != Path("/"):
+    if is_in_container() and Path.cwd() != Path("/"):
         folders.append(Path.cwd())
     return folders
 

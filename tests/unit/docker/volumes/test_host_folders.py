@@ -13,7 +13,7 @@ def job(request, monkeypatch, tmp_path):
         monkeypatch.delenv(name, raising=False)
     monkeypatch.setenv("GITHUB_WORKSPACE", str(tmp_path))
     monkeypatch.chdir("/")
-    monkeypatch.setattr(host_folders, "IN_A_CONTAINER", tmp_path)
+    monkeypatch.setattr(host_folders, "is_in_container", lambda: True)
     monkeypatch.setattr(host_folders, "is_engine_remote", lambda: True)
     monkeypatch.setattr(host_folders, "runs_in_vm", lambda: request.param == "socket")
 
@@ -46,3 +46,11 @@ def test_a_job_in_the_network_of_the_host_still_has_its_own_files(job, tmp_path,
     monkeypatch.setattr(host_folders, "is_engine_remote", lambda: False)
     job(tmp_path / "out/backups", is_shared=False)
     assert "does not share this job's workspace" in capsys.readouterr().err
+
+
+def test_outside_a_container_the_refusal_names_the_virtual_machine(job, tmp_path, monkeypatch):
+    monkeypatch.setattr(host_folders, "runs_in_vm", lambda: True)
+    for name in ("is_in_container", "is_engine_remote"):
+        monkeypatch.setattr(host_folders, name, lambda: False)
+    with pytest.raises(InvalidInput, match="Docker runs in a virtual machine that does not see it"):
+        job(tmp_path, is_shared=False)
