@@ -23,6 +23,12 @@ OPTIONS = (
 )  # fmt: skip
 
 
+def requests_to(proxy):
+    while select.select([proxy], [], [], 0)[0]:
+        with proxy.accept()[0] as client:
+            yield client.recv(200) if select.select([client], [], [], 0)[0] else b""
+
+
 @pytest.fixture(scope="module")
 def stranger(installation):
     """The path of the home folder has a space. The proxy never answers, and nothing may connect to it."""
@@ -46,7 +52,7 @@ def stranger(installation):
         user.run("docker", "context", "create", "company", "--docker", f"host={address_of()}")
         user.run("docker", "context", "use", "company")
         yield user
-        assert not select.select([proxy], [], [], 0)[0], "something has connected to the proxy"
+        assert list(requests_to(proxy)) == [], "something has connected to the proxy"
 
 
 def test_doctor_names_what_cannot_work(stranger):
