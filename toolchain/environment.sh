@@ -58,6 +58,7 @@ in_front "$REPO_ROOT/.venv/bin"
 set_variable PATH "$USER_PATH"
 hide_outputs_in_checkout
 set_variable PULUMI_SKIP_UPDATE_CHECK true
+set_variable PULUMI_HIDE_NOTIFICATIONS true
 set_variable PULUMI_HOME "$PULUMI_HOME"
 set_variable REDIS_TOPOLOGIES_EMPTY "" # see EMPTY_VARIABLE in topologies/stack/pulumi_cli/workspace.py
 if [ -z "$USER_HOME" ]; then set_variable HOME "$HOME"; fi

@@ -19,6 +19,7 @@ from topologies.stack.program_state import stacks_in_state
 from topologies.stack.pulumi_cli import passphrase
 from topologies.stack.pulumi_cli.backend import local_backend
 from topologies.stack.pulumi_cli.failures import NoStack
+from topologies.stack.pulumi_cli.install import NO_NEWS
 from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.stack.pulumi_cli.workspace import Workspace
 from topologies.stack.recorded_owner import owner_in_state, owner_of
@@ -83,7 +84,7 @@ class SpecProject(Project):
     @cached_property
     def workspace(self) -> Workspace:
         """Creates what Pulumi needs. State is local and has a passphrase of this machine, unless the user names others."""
-        variables = {"PULUMI_SKIP_UPDATE_CHECK": "true"}
+        variables = dict(NO_NEWS)
         try:
             if not os.environ.get("PULUMI_BACKEND_URL"):
                 variables["PULUMI_BACKEND_URL"] = local_backend(_private_folder("pulumi"))

@@ -24,7 +24,7 @@ SCRIPTS = sorted(
 BASH = shutil.which("bash") or "/bin/bash"
 ENV_SH = shlex.quote(str(PROJECT_FOLDER / "env.sh"))
 SHOW = "PATH PULUMI_BACKEND_URL PULUMI_CONFIG_PASSPHRASE_FILE PULUMI_SKIP_UPDATE_CHECK PULUMI_HOME DOCKER_HOST"
-SHOW += " REDIS_TOPOLOGIES_EMPTY no_grpc_proxy"
+SHOW += " PULUMI_HIDE_NOTIFICATIONS REDIS_TOPOLOGIES_EMPTY no_grpc_proxy"
 
 
 def sourced(home: Path, before: str = "", **environment: str) -> dict[str, str]:

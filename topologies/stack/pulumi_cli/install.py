@@ -30,6 +30,8 @@ CLI_BY_HAND = (
 )
 PLUGIN = "pulumi-resource-docker"
 PLUGIN_MIRRORS = "PULUMI_PLUGIN_DOWNLOAD_URL_OVERRIDES"
+NO_NEWS = {"PULUMI_SKIP_UPDATE_CHECK": "true", "PULUMI_HIDE_NOTIFICATIONS": "true"}
+"""Without these variables, Pulumi asks its makers' servers for updates and announcements."""
 VERSION_SECONDS = 30
 PROBE_SECONDS = 5
 DOWNLOAD_SECONDS = 900
@@ -57,7 +59,7 @@ class PulumiCli:
         """Variables to add when it runs: its language host is next to it, and programs call `pulumi` again."""
         folders = [str(self.executable.parent), *os.get_exec_path()]
         is_on_path = shutil.which("pulumi") == str(self.executable)
-        return {"PATH": os.pathsep.join(folders[1:] if is_on_path else folders), "PULUMI_SKIP_UPDATE_CHECK": "true"}
+        return {"PATH": os.pathsep.join(folders[1:] if is_on_path else folders), **NO_NEWS}
 
 
 def provide_pulumi(report: Report) -> PulumiCli:
@@ -234,7 +236,7 @@ def _download_problem() -> str | None:
 def _run(command: Sequence[str], seconds: float) -> str:
     """The output of a command. Raises OSError with its reason when it fails, and after `seconds`."""
     log.debug("running %s", " ".join(command))
-    environment = {**os.environ, "PULUMI_SKIP_UPDATE_CHECK": "true"}
+    environment = {**os.environ, **NO_NEWS}
     try:
         done = subprocess.run(
             command, env=environment, stdin=subprocess.DEVNULL, capture_output=True, text=True, errors="replace",
