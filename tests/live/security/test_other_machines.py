@@ -70,7 +70,7 @@ def test_up_closes_an_earlier_stack_whose_backups_and_alerts_still_leave(release
     with neighbour() as other, rest_server(known_as=other.address) as repository:
         port = urlsplit(repository.place.removeprefix("rest:")).port
         spec = {**SMALL, "topology": "replication", "replicas": 1, "endpoint": {}}
-        spec["backup"] = {"schedule": "* * * * *", **repository.settings}
+        spec["backup"] = {**repository.settings, "schedule": "* * * * *"}
         with (
             serving(other.call(port_forwarder, (other.address, port), (bridge_address(), port))),
             serving(other.call(WebServer, other.address)) as receiver,
