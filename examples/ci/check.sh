@@ -22,7 +22,8 @@ shift 2
 stack="ci${REDIS_SANDBOX: -6}" # jobs that share a Docker engine never have the same names
 work="$REDIS_SANDBOX_FOLDER"
 before="$work/before/$project" after="$work/after/$project"
-export REDIS_TOPOLOGIES_PROJECT="$after" REDIS_TOPOLOGIES_PULUMI_STACK="$stack" PULUMI_SKIP_UPDATE_CHECK=true
+export REDIS_TOPOLOGIES_PROJECT="$after" REDIS_TOPOLOGIES_PULUMI_STACK="$stack"
+export PULUMI_SKIP_UPDATE_CHECK=true PULUMI_HIDE_NOTIFICATIONS=true
 
 pulumi_in() { (cd "$1" && pulumi "${@:2}" --stack "$stack" --non-interactive --color never); }
 

@@ -104,6 +104,7 @@ class Runner:
             "PIP_NO_INDEX": "1",
             "PIP_DISABLE_PIP_VERSION_CHECK": "1",
             "PULUMI_SKIP_UPDATE_CHECK": "true",
+            "PULUMI_HIDE_NOTIFICATIONS": "true",
             image_cache.VARIABLE: str(self.cache),
         }
         if way == "socket":

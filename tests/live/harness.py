@@ -205,6 +205,7 @@ class Stack:
             "PULUMI_BACKEND_URL": self.backend,
             "PULUMI_CONFIG_PASSPHRASE_FILE": str(self.folder / "passphrase"),
             "PULUMI_SKIP_UPDATE_CHECK": "true",
+            "PULUMI_HIDE_NOTIFICATIONS": "true",
             "NO_COLOR": "1",
             **self.extra_env,
         }
