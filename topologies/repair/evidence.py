@@ -85,7 +85,7 @@ def _hung(inventory: Inventory, observation: Observation) -> frozenset[str]:
         return frozenset()
     try:
         containers = Containers(inventory)
-        return frozenset(name for name in suspects if hangs(containers, name))
+        return frozenset(name for name in suspects if hangs(containers, name, observation))
     except Unreachable:
         return frozenset()
 

@@ -4,6 +4,7 @@ A restart sends SIGTERM, so a primary hands over before it stops (topologies/nod
 """
 
 import logging
+import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
@@ -37,6 +38,7 @@ WAITING_POLL_SECONDS = 2.0
 """Reading that file starts a process in the container, which is too costly for every poll."""
 LOGGED_REMEDIES = (Remedy.UP, Remedy.STATUS, Remedy.TAKEOVER, Remedy.REPAIR_WITH_LOSS)
 _FATAL = "FATAL CONFIG FILE ERROR"
+_SERVER_LINE = re.compile(r"\d+:[MS] ")
 
 log = logging.getLogger(__name__)
 
@@ -261,6 +263,11 @@ class Containers:
         text = f"{node.container} is {found['State']['Status']}; its log ends with: {relevant_lines(self._log(node, 60))}"
         possible = (remedy(self.inventory.stack) for remedy in LOGGED_REMEDIES)
         return Message.showing(text, (advice for advice in possible if f"`{advice.command()}`" in text))
+
+    def last_line_of_server(self, node: NodeEntry) -> str:
+        """The last line that the server itself has logged, and not a script or a child process. Empty if there is none."""
+        lines = self._log(node, 200).splitlines()
+        return next((line for line in reversed(lines) if _SERVER_LINE.match(line)), "")
 
     def _log(self, node: NodeEntry, lines: int) -> str:
         """The end of a node's log, or why it cannot be read."""

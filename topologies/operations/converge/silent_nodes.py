@@ -1,9 +1,8 @@
 """Handles unreachable nodes during a wait: restarts hung servers, and ends the wait if a node cannot start.
 
-Redis 8.0 has a bug in its cluster bus. If a message that a node sent before its promotion arrives after one from the demoted
-primary, the receiver sees each as a replica of the other, and loops forever looking for their primary (as in valkey issues 609
-and 1015). It spins and answers no requests until it is restarted. The restart is safe, because it applies only to nodes that the
-cluster has marked as failed and that own no slots.
+Redis 8.0 to 8.10 have a bug in the cluster bus. If a message that a node sent before its promotion arrives after one from the
+demoted primary, the receiver sees each as a replica of the other, and loops forever looking for their primary (as in valkey
+issues 609 and 1015). It spins and answers no requests until it is restarted.
 """
 
 from collections.abc import Callable, Collection
@@ -12,7 +11,8 @@ from topologies.docker.containers.node_containers import Containers
 from topologies.errors import ToolkitError
 from topologies.health.observing.observation import Observation
 from topologies.remedies import Message
-from topologies.stack.inventory import Inventory
+from topologies.servers.replies import ClusterNode
+from topologies.stack.inventory import Inventory, NodeEntry
 from topologies.util import real_time as time
 from topologies.util.progress import Report
 
@@ -22,24 +22,26 @@ SILENT_SECONDS = 5.0
 """Delay between the cluster marking a node as failed and the check of its CPU usage."""
 BUSY_SHARE = 0.1
 """CPU usage, in cores, from which a server counts as spinning. A frozen or disk-bound one uses almost none."""
+LAST_WORDS = "Ignore stale message"
+"""What a server logs about the message that sends it into the endless loop."""
 
 
 def given_up(seen: Observation, inventory: Inventory) -> tuple[str, ...]:
-    """Unreachable nodes that every reachable primary lists as failed and without slots. Pure.
-
-    Such a node serves no clients: it is a replica, or a primary whose replica took over.
-    """
-    primaries = [node.cluster for node in seen.nodes if node.cluster and node.is_primary and node.cluster.slots]
-    if not primaries:
-        return ()
+    """Unreachable nodes that every reachable primary lists as failed. Pure."""
     found = []
     for node in inventory.data_nodes:
         if seen.of(node.name).reachable or seen.of(node.name).foreign:
             continue
-        lines = [[line for line in view.others if line.address == node.address] for view in primaries]
-        if all(any(line.is_failed for line in known) and not any(line.slots for line in known) for known in lines):
+        views = _lines_about(node, seen)
+        if views and all(any(line.is_failed for line in lines) for lines in views):
             found.append(node.name)
     return tuple(found)
+
+
+def _lines_about(node: NodeEntry, seen: Observation) -> list[list[ClusterNode]]:
+    """What each reachable primary with slots lists at the address of a node."""
+    primaries = [state.cluster for state in seen.nodes if state.cluster and state.is_primary and state.cluster.slots]
+    return [[line for line in view.others if line.address == node.address] for view in primaries]
 
 
 class SilentNodes:
@@ -70,7 +72,7 @@ class SilentNodes:
             return None
         try:
             self._containers = self._containers or self._connect(self._inventory)
-            self._restart_hung(self._containers, now)
+            self._restart_hung(self._containers, observation, now)
             return self._containers.gave_up(self._inventory.node(name) for name in waiting)
         except ToolkitError as error:
             if not self._has_reported:
@@ -78,19 +80,28 @@ class SilentNodes:
             self._has_reported = True
             return None
 
-    def _restart_hung(self, containers: Containers, now: float) -> None:
+    def _restart_hung(self, containers: Containers, observation: Observation, now: float) -> None:
         """Restart each hung node only once: if it blocks again, it is doing slow work that restarts would interrupt."""
         for name, since in self._given_up_since.items():
             if now - since < SILENT_SECONDS or name in self._restarted:
                 continue
             self._given_up_since[name] = now
-            if hangs(containers, name):
+            if hangs(containers, name, observation):
                 containers.restart(self._inventory.node(name), patience_seconds=0)
                 self._restarted.add(name)
                 self._report(f"{name} hung and was restarted: it answered nobody, and the cluster had given it up")
 
 
-def hangs(containers: Containers, name: str) -> bool:
-    """Whether an unreachable node is busy on the CPU. Takes a second or two."""
-    share = containers.processor_share(containers.inventory.node(name))
+def hangs(containers: Containers, name: str, seen: Observation) -> bool:
+    """Whether a node that was given up is busy on the CPU, and can be killed without harm. Takes a second or two.
+
+    A node without slots serves no clients. One that no replica has replaced may only be running a long command, so its log must
+    show the bug, and its append-only file must have its writes.
+    """
+    node = containers.inventory.node(name)
+    if any(line.slots for lines in _lines_about(node, seen) for line in lines):
+        logs_writes = containers.inventory.parameters["data"]["appendonly"] == "yes"
+        if not logs_writes or LAST_WORDS not in containers.last_line_of_server(node):
+            return False
+    share = containers.processor_share(node)
     return share is not None and share >= BUSY_SHARE

@@ -26,17 +26,13 @@ def failed(name: str, states: dict[str, NodeState], flags: frozenset[str], **cha
 
 
 DEAD_REPLICA = failed(REPLICA, formed(CLUSTER), frozenset({"slave", "fail"}))
+DEAD_PRIMARY = failed(PRIMARY, formed(CLUSTER), frozenset({"master", "fail"}))
+REPLACED_PRIMARY = failed(PRIMARY, formed(CLUSTER, {1: REPLICA}), frozenset({"master", "fail"}), slots=())
+STALE = "11:M 10 Jan 2027 07:24:10.660 * Ignore stale message from 0fcc64fc () in shard 2508503a"
 
 
 def test_a_silent_replica_that_all_primaries_hold_for_failed_is_given_up() -> None:
     assert given_up(observed(CLUSTER, DEAD_REPLICA), CLUSTER) == (REPLICA,)
-
-
-def test_a_primary_is_given_up_once_its_replica_has_its_slots() -> None:
-    states = failed(PRIMARY, formed(CLUSTER), frozenset({"master", "fail"}))
-    assert given_up(observed(CLUSTER, states), CLUSTER) == (), "its slots are still its own: nobody took over"
-    states = failed(PRIMARY, formed(CLUSTER, {1: REPLICA}), frozenset({"master", "fail"}), slots=())
-    assert given_up(observed(CLUSTER, states), CLUSTER) == (PRIMARY,)
 
 
 @pytest.mark.parametrize("flags", [frozenset({"slave"}), frozenset({"slave", "fail?"})])
@@ -65,6 +61,10 @@ class Engine:
         self.share, self.inventory = share, inventory
         self.restarted: list[tuple[str, int | None]] = []
         self.broken: set[str] = set()
+        self.last_line = ""
+
+    def last_line_of_server(self, _node: NodeEntry) -> str:
+        return self.last_line
 
     def processor_share(self, node: NodeEntry) -> float | None:
         assert node.name in {one.name for one in self.inventory.data_nodes}
@@ -98,6 +98,23 @@ def test_what_hangs_is_ended_at_once_and_started_again_and_that_is_told() -> Non
     loop = Loop(share=0.6).look(DEAD_REPLICA, SILENT_SECONDS)
     assert loop.engine.restarted == [(REPLICA, 0)]
     assert loop.told[0].startswith("node-1-2 hung")
+
+
+@pytest.mark.parametrize(
+    ("states", "last_line", "policy", "share", "is_restarted"),
+    [
+        (REPLACED_PRIMARY, "", "rdb", 1.0, True),
+        (DEAD_PRIMARY, STALE, "aof", 1.0, True),
+        (DEAD_PRIMARY, STALE, "aof", 0.003, False),
+        (DEAD_PRIMARY, STALE, "rdb", 1.0, False),
+        (DEAD_PRIMARY, "11:M 10 Jan 2027 07:24:10.660 * Cluster state changed: ok", "aof", 1.0, False),
+    ],
+)
+def test_a_primary_with_slots_is_restarted_only_for_the_bug_and_without_loss(states, last_line, policy, share, is_restarted):
+    loop = Loop(share)
+    loop.engine.inventory = inventory_of("cluster", shards=3, replicas=1, persistence={"policy": policy})
+    loop.engine.last_line = last_line
+    assert loop.look(states, SILENT_SECONDS).engine.restarted == ([(PRIMARY, 0)] if is_restarted else [])
 
 
 @pytest.mark.parametrize("share", [0.003, None])
