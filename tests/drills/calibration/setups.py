@@ -5,7 +5,7 @@ from collections.abc import Callable
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 
-from tests.drills.calibration.witness import ask
+from tests.drills.calibration.witness import KEYS, ask
 from tests.drills.plain_servers import PROXY_IMAGE, docker
 from tests.live.envoy import envoy
 from tests.live.loopback import LOOPBACK, free_port, redis_program, redis_server
@@ -18,11 +18,15 @@ SHOP = "user shop on nopass ~* &* +@all -@dangerous"
 
 @dataclass(frozen=True)
 class Setup:
-    """`port` is for the drill, and `find_primary` gives the one for a client. `words` are for the shell lines of a case."""
+    """`port` is for the drill, and `find_primary` gives the one for a client. `words` are for the shell lines of a case.
+
+    `keys` are for the witness.
+    """
 
     port: int
     find_primary: Callable[[], int]
     words: dict[str, str]
+    keys: tuple[str, ...] = KEYS
 
 
 def cli(port):
@@ -103,10 +107,19 @@ def haproxy():
             docker("rm", "-f", container)
 
 
+def keys_of_every_shard(proxy_port, ports):
+    """Envoy spreads keys by the ports of the servers, which are random. So any fixed keys could all miss the broken shard."""
+    for number in range(200):
+        ask(proxy_port, "SADD", f"witness:{number}", "old")
+    shards = [ask(port, "KEYS", "witness:*") for port in ports]
+    assert all(shards)
+    return tuple(key for keys in shards for key in keys[:5])
+
+
 @contextmanager
 def behind_envoy(version, op_timeout=5.0):
     """Three shards. The shell lines break the second."""
     with ExitStack() as running:
         ports = [running.enter_context(restartable_server("appendonly yes")) for _ in range(3)]
         port = running.enter_context(envoy(version, ports, op_timeout))
-        yield Setup(port, lambda: port, words_for(ports[1]))
+        yield Setup(port, lambda: port, words_for(ports[1]), keys_of_every_shard(port, ports))

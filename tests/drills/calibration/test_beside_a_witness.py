@@ -103,7 +103,7 @@ def is_above(value, limit):
 @pytest.mark.parametrize("case", CASES.values(), ids=CASES)
 def test_the_drill_agrees_with_a_witness(case, tmp_path):
     with case.setup() as setup:
-        with Witness(setup.find_primary) as witness:
+        with Witness(setup.find_primary, setup.keys) as witness:
             done = drill(case, setup, tmp_path)
         downtime = witness.downtime()
         loss = witness.loss()

@@ -7,7 +7,7 @@ import threading
 import time
 from itertools import pairwise
 
-LANES = 16
+KEYS = tuple(f"witness:{lane}" for lane in range(16))
 INTERVAL = 0.05
 SHORTEST_OUTAGE = 0.2
 
@@ -52,15 +52,16 @@ def ask(port, *words):
 class Witness:
     """Each lane adds numbers to a set of its own, so that it stays on one server behind a proxy."""
 
-    def __init__(self, find_port):
+    def __init__(self, find_port, keys):
         self._find_port = find_port
-        self._acknowledged = [{} for _ in range(LANES)]
+        self._keys = keys
+        self._acknowledged = [{} for _ in keys]
         self._is_done = threading.Event()
-        self._threads = [threading.Thread(target=self._write, args=(lane,)) for lane in range(LANES)]
+        self._threads = [threading.Thread(target=self._write, args=(lane,)) for lane in range(len(keys))]
 
     def __enter__(self):
         for lane, thread in enumerate(self._threads):
-            ask(self._find_port(), "SADD", f"witness:{lane}", "old")
+            ask(self._find_port(), "SADD", self._keys[lane], "old")
             thread.start()
         return self
 
@@ -75,7 +76,7 @@ class Witness:
             with contextlib.suppress(OSError, ErrorReply), contextlib.closing(Connection(self._find_port())) as connection:
                 while not self._is_done.is_set():
                     number += 1
-                    connection.send("SADD", f"witness:{lane}", number)
+                    connection.send("SADD", self._keys[lane], number)
                     self._acknowledged[lane][number] = time.monotonic()
                     time.sleep(INTERVAL)
 
@@ -86,10 +87,10 @@ class Witness:
 
     def loss(self):
         """Of the worst-off lane, in seconds; infinite if data from before the drill is gone."""
-        return max(map(self._loss_of, range(LANES)))
+        return max(map(self._loss_of, range(len(self._keys))))
 
     def _loss_of(self, lane):
-        present = set(ask(self._find_port(), "SMEMBERS", f"witness:{lane}"))
+        present = set(ask(self._find_port(), "SMEMBERS", self._keys[lane]))
         if "old" not in present:
             return math.inf
         neighbours = pairwise(self._acknowledged[lane].items())
