@@ -165,14 +165,22 @@ def answering(access: Access) -> set[str]:
 
 
 def hang(access: Access, node: str) -> None:
-    """Keep a cluster's server busy with a script that never ends, so that it answers nobody; back once the others gave it up."""
-    with Fleet(access, (access.inventory.node(node),)) as fleet:
+    """Keep a cluster's server busy with a script that never ends, so that it answers nobody.
+
+    Returns once the others have given it up, and a replica has taken its slots.
+    """
+    entry = access.inventory.node(node)
+    with Fleet(access, (entry,)) as fleet:
         fleet.links[node].ask("CONFIG", "SET", "busy-reply-threshold", 0)
         with contextlib.suppress(Unreachable):
             fleet.links[node].ask("EVAL", "while true do end", 0)
 
     def missing() -> str:
-        found = given_up(observe_stack(access), access.inventory)
-        return "" if found == (node,) else f"given up: {found}"
+        seen = observe_stack(access)
+        found = given_up(seen, access.inventory)
+        if found != (node,):
+            return f"given up: {found}"
+        lines = [line for state in seen.nodes if state.cluster for line in state.cluster.others if line.address == entry.address]
+        return "it still has slots" if any(line.slots for line in lines) else ""
 
     wait_until(f"the cluster has given {node} up", missing, 20)
