@@ -6,17 +6,24 @@
 
 # is_command_end BYTES: false if the log has that many bytes, and no command ends there.
 is_command_end() {
-    local position="$1" part size=0
+    local position="$1" part size
     for part in $(log_files "$DATA"); do
         size=$(stat -c %s "$part" 2>/dev/null) || return 0
-        [ "$position" -ge "$size" ] || break
+        if [ "$position" -lt "$size" ]; then
+            is_command_end_in "$part" "$position"
+            return
+        fi
         position=$((position - size))
     done
-    if [ "$position" -lt 2 ] || [ "$position" -ge "$size" ]; then # the beginning of a part, or the end of the log
-        return 0
-    fi
+    return 0
+}
+
+# is_command_end_in FILE OFFSET: also true at the beginning of the file.
+is_command_end_in() {
+    local file="$1" offset="$2"
+    [ "$offset" -ge 2 ] || return 0
     # A command ends with CR and LF. The next one begins with an asterisk, and a timestamp with a number sign.
-    case $(dd if="$part" bs=1 skip=$((position - 2)) count=3 2>/dev/null | tr '\000\r\n' 0RN) in
+    case $(dd if="$file" bs=1 skip=$((offset - 2)) count=3 2>/dev/null | tr '\000\r\n' 0RN) in
         '' | 'RN*' | 'RN#') return 0 ;;
         *) return 1 ;;
     esac

@@ -46,6 +46,16 @@ def test_a_hole_is_found_although_the_log_grows_by_more_before_the_server_answer
     assert shell(f"ask() {{ cat meanwhile >> {logs}/a.incr.aof; printf '%s\\n' {info}; }}; look_for_hole") == [expected]
 
 
+@pytest.mark.parametrize("missing", [0, 1, 2, 10, len(WRITE), 3 * len(WRITE) - 1, 1000])
+def test_a_log_that_is_shorter_than_the_server_has_counted_has_no_hole(shell, tmp_path, missing):
+    (logs := tmp_path / "appendonlydir").mkdir()
+    (logs / "appendonly.aof.manifest").write_text("file a.base.rdb seq 1 type b\nfile a.incr.aof seq 1 type i\n")
+    (logs / "a.base.rdb").write_bytes(BASE)
+    (logs / "a.incr.aof").write_bytes(3 * WRITE)
+    info = f"aof_enabled:1 aof_rewrite_in_progress:0 aof_rewrite_scheduled:0 aof_current_size:{len(BASE + 3 * WRITE) + missing}"
+    assert shell(f"ask() {{ printf '%s\\n' {info}; }}; look_for_hole") == ["none"]
+
+
 STEPS = """
 review_pin() { echo review; is_reviewed=yes; }; prune_kept_files() { echo prune; }; signal_to_monitoring() { echo signal; }
 rewrite_log_with_hole() { :; }
