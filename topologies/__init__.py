@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from topologies.scripting import DeployedStack, DrillReport, ScriptedDrill, open_redis, open_stack
     from topologies.servers.cluster_client import MappedCluster
 
-__version__ = "0.9.0"
+__version__ = "0.10.0"
 PROGRAM = "redis-topologies"
 """The name of the command."""
 __all__ = [
