@@ -34,6 +34,7 @@ RELEASES = {
     "0.7": "29196000",
     "0.8": "a1bdad98",
     "0.9": "a450960a",
+    "0.10": "80b8dcc0",
 }
 """`0.5+` is 0.5.0 with the fixes that were published before 0.6.0.
 
